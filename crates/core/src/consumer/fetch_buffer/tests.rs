@@ -6,10 +6,11 @@ use std::task::{Context, Poll};
 use milena_protocol::Uuid;
 use milena_protocol::messages::fetch_response::PartitionData;
 
+use super::buffered_partition::PartitionProgress;
 use super::*;
 use crate::consumer::fetched_batches::SharedResponse;
 use crate::consumer::fetched_batches::tests::batch_at;
-use crate::consumer::{BatchOrigin, FetchPosition, RecordOrigin, StartAt, errors};
+use crate::consumer::{BatchOrigin, FetchPosition, FetchStart, RecordOrigin, StartAt, errors};
 use crate::error::ErrorKind;
 use crate::signal::Signal;
 
@@ -274,4 +275,81 @@ fn offsets_are_stored_again_after_a_truncation() {
     buffer.set_position(id, &partition(0), FetchPosition::new(3), Uuid::ZERO);
     buffer.store(&partition(0), FetchPosition::new(4), RecordOrigin::default());
     assert_eq!(buffer.handled()[0].1.offset, 4);
+}
+
+#[test]
+fn buffer_counts_its_partitions_and_queued_records() {
+    let (buffer, [id, _]) = buffer();
+    for offset in 0..4 {
+        buffer.push(id, 1, fetched(0, offset));
+    }
+    assert!(take(&buffer).is_ready());
+    assert_eq!(
+        (buffer.partition_count(), buffer.prefetched(&partition(0))),
+        (2, Some((3, 3 * fetched(0, 0).size)))
+    );
+}
+
+#[test]
+fn offsets_belong_to_the_topic_that_they_were_read_from() {
+    let (unknown, old, new) = (Uuid::ZERO, Uuid([1; 16]), Uuid([2; 16]));
+    for (current, read, is_replaced) in
+        [(new, old, true), (new, new, false), (new, unknown, false), (unknown, old, false)]
+    {
+        let (buffer, _) = buffer();
+        buffer.note_topic_id(&partition(0), current);
+        let origin = RecordOrigin { topic_id: read, ..RecordOrigin::default() };
+        assert_eq!(buffer.is_topic_replaced(&partition(0), origin), is_replaced);
+        buffer.with(|state| state.partitions.values_mut().for_each(|it| it.progress.polled_topic_id = read));
+        let topics = [0, 1].map(|offset| buffer.topic_id_of(&partition(0), offset));
+        assert_eq!(topics, [current, if read.is_zero() { current } else { read }], "0 is the position");
+    }
+}
+
+/// Progress in the topic `Uuid([1; 16])` at offset 10, with a commit of 8 in flight.
+fn progress(handled: i64, committed: i64) -> PartitionProgress {
+    let mut progress =
+        PartitionProgress::new(FetchStart::Resume(FetchPosition::new(10), Uuid([1; 16])), Uuid::ZERO);
+    [progress.handled, progress.committed, progress.unconfirmed] =
+        [handled, committed, 8].map(|offset| Some(FetchPosition::new(offset)));
+    progress
+}
+
+/// Handled, committed and unconfirmed offsets.
+fn offsets(progress: &PartitionProgress) -> [Option<i64>; 3] {
+    [progress.handled, progress.committed, progress.unconfirmed].map(|position| Some(position?.offset))
+}
+
+#[test]
+fn move_of_the_position_marks_no_record_as_handled() {
+    let (unknown, same, other) = (Uuid::ZERO, Uuid([1; 16]), Uuid([2; 16]));
+    for ((handled, committed), (to, topic_id), expected) in [
+        ((10, 10), (20, same), [Some(20), Some(20), Some(8)]),
+        ((7, 3), (20, unknown), [Some(7), Some(3), Some(8)]),
+        ((7, 3), (8, same), [Some(7), Some(3), Some(8)]),
+        ((7, 3), (5, same), [Some(5), Some(3), None]),
+        ((15, 3), (12, same), [Some(15), Some(3), Some(8)]),
+        ((15, 3), (10, same), [Some(15), Some(3), Some(8)]),
+        ((7, 3), (20, other), [Some(20), Some(20), None]),
+    ] {
+        let mut progress = progress(handled, committed);
+        progress.move_to(FetchPosition::new(to), topic_id);
+        assert_eq!(offsets(&progress), expected, "{handled}, {committed} to {to}");
+        assert_eq!(progress.topic_id, if topic_id == other { other } else { same });
+        assert_eq!(progress.uncommitted().is_some(), expected[1] != Some(to));
+    }
+}
+
+#[test]
+fn confirmed_commit_counts_up_to_the_last_one_that_was_sent() {
+    for (handled, confirmed, expected) in [
+        (5, 8, [Some(8), Some(8), None]),
+        (9, 8, [Some(9), Some(8), None]),
+        (5, 6, [Some(6), Some(6), Some(8)]),
+        (5, 9, [Some(8), Some(8), Some(8)]),
+    ] {
+        let mut progress = progress(handled, 3);
+        progress.confirm_commit(FetchPosition::new(confirmed));
+        assert_eq!(offsets(&progress), expected, "{handled}, {confirmed}");
+    }
 }

@@ -103,3 +103,22 @@ fn consumer_18_time_gives_offset_and_epoch_or_nothing() {
         .collect();
     assert_eq!((found, consumer.count(ApiKey::ListOffsets)), (vec![(0, 3, 3_000, Some(0))], 2));
 }
+
+#[test]
+fn refused_look_up_fails_its_call_and_its_partition() {
+    for code in [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT] {
+        let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", "earliest")]);
+        consumer.harness.peer.script(ApiKey::ListOffsets, move |asked, _| {
+            let partitions = vec![ListOffsetsPartitionResponse { error_code: code, ..Default::default() }];
+            let topics = vec![ListOffsetsTopicResponse { name: "t".to_owned(), partitions }];
+            asked.respond(&ListOffsetsResponse { topics, ..Default::default() })
+        });
+        let pending = consumer.find(StartAt::End, 1, consumer.harness.now + secs(9));
+        let mut errors = vec![consumer.offsets(pending).expect_err("refused")];
+        consumer.assign(&[(0, 77)]);
+        consumer.run(secs(1));
+        errors.push(consumer.errors[0].clone());
+        assert!(errors.iter().all(|error| error.code() == Some(code)), "{errors:?}");
+        assert_eq!((errors[1].topic(), errors[1].partition()), (Some("t"), Some(0)));
+    }
+}

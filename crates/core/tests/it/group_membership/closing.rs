@@ -68,3 +68,13 @@ fn consumer_85_failing_commit_leaves_time_for_the_leave() {
     world.run(secs(3));
     assert!(world.group().members.is_empty());
 }
+
+#[test]
+fn consumer_71_refused_leave_is_repeated() {
+    let mut world = World::of_one(1, &[]);
+    world.refuse(ApiKey::LeaveGroup, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 1);
+    world.members[0].close(secs(9));
+    world.run(secs(2));
+    assert_eq!(world.peer().count(ApiKey::LeaveGroup), 2);
+    assert!(world.group().members.is_empty());
+}

@@ -387,3 +387,27 @@ fn consumer_80_commit_after_revoked_leaves_its_partitions_out() {
     let result = outcome(&mut world, pending);
     assert!(!is_not_owned(&result), "{result:?}");
 }
+
+#[test]
+fn field_37_failed_look_up_of_the_start_is_repeated() {
+    for (code, is_reported) in [
+        (ErrorCode::UNSTABLE_OFFSET_COMMIT, false),
+        (ErrorCode::UNKNOWN_TOPIC_ID, false),
+        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, true),
+    ] {
+        let mut world = World::new(1);
+        world.append(5);
+        world.group().committed.insert(partition(0), 3);
+        world.group().partition_errors.insert(partition(0), code);
+        world.add(&[MANUAL]);
+        world.run(secs(3));
+        world.group().partition_errors.clear();
+        world.run(secs(3));
+        let member = &world.members[0];
+        assert_eq!(
+            (&member.read[&partition(0)][..], !member.failed.is_empty()),
+            (&[3, 4][..], is_reported),
+            "{code}"
+        );
+    }
+}

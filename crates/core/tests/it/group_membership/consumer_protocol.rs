@@ -288,3 +288,24 @@ fn consumer_96_start_in_a_deleted_topic_is_not_committed() {
     world.run(secs(3));
     assert_eq!(starts(&world).ok(), Some(0));
 }
+
+#[test]
+fn consumer_74_only_a_lasting_denial_of_heartbeats_is_reported() {
+    for (times, is_reported) in [(1, false), (99, true)] {
+        let mut world = World::of_one(1, &[ASSIGNED]);
+        world.refuse(ApiKey::ConsumerGroupHeartbeat, ErrorCode::TOPIC_AUTHORIZATION_FAILED, times);
+        world.run(secs(20));
+        assert_eq!(!world.members[0].errors.is_empty(), is_reported);
+    }
+}
+
+#[test]
+fn consumer_57_coordinator_without_heartbeats_is_reported() {
+    for (set, api) in [(&[ASSIGNED][..], ApiKey::ConsumerGroupHeartbeat), (&[], ApiKey::Heartbeat)] {
+        let mut world = World::new(1);
+        world.add(set);
+        world.peer().broker(2).max_versions.insert(api as i16, -1);
+        world.run(secs(5));
+        assert_eq!(world.members[0].errors[0].kind(), milena_core::error::ErrorKind::Unsupported, "{api}");
+    }
+}
