@@ -387,4 +387,42 @@ mod tests {
             all.iter().map(|record| record.map(|r| r.offset).map_err(|e| e.offset())).collect();
         assert_eq!(read, [Ok(1), Err(Some(2))]);
     }
+
+    #[test]
+    fn forwarded_record_keeps_all_but_its_place() {
+        for (timestamp, expected) in [(NO_TIMESTAMP, None), (0, Some(0)), (5, Some(5))] {
+            let consumed = ConsumerRecord {
+                timestamp,
+                key: Some(Bytes::from_static(b"k")),
+                value: Some(Bytes::from_static(b"v")),
+                headers: Headers::default().with(&[milena_protocol::records::Header::new("h", "1")]),
+                ..ConsumerRecord::new("t", 2, 7)
+            };
+            assert_eq!((consumed.key_str().ok(), consumed.value_str().ok()), (Some("k"), Some("v")));
+            let owned = RecordBuf::from(&consumed);
+            for record in [Record::from(&consumed), owned.as_record()] {
+                assert_eq!((record.topic, record.partition, record.timestamp), ("t", None, expected));
+                assert_eq!((record.key, record.value), (Some(&b"k"[..]), Some(&b"v"[..])));
+                assert_eq!(record.forwarded_headers.map(|headers| headers.iter().count()), Some(1));
+            }
+        }
+    }
+
+    /// Otherwise each poll would decompress and decode the batch from its start.
+    #[test]
+    fn partly_read_batch_leaves_a_bookmark() {
+        let mut batch = BatchBuilder::new(Vec::new());
+        for _ in 0..4 {
+            batch.append(0, None, None, &[]);
+        }
+        let bytes = batch.seal(Seal::default());
+        for (next_offset, read, expected) in [(3, 1, Some(0)), (3, 2, Some(0)), (3, 3, Some(3)), (4, 4, None)]
+        {
+            let polled = ConsumerRecords { next_offset, ..records(0, bytes.clone()) };
+            assert_eq!(polled.iter().take(read).flatten().count(), read);
+            let rest = polled.bookmark.get(&polled.batches[0], 9);
+            let next = rest.map(|mut rest| rest.next().map_or(-1, |record| record.expect("valid").offset));
+            assert_eq!(next, expected, "after {read} of {next_offset} records");
+        }
+    }
 }

@@ -314,3 +314,48 @@ fn blocking_member_commits_what_it_has_handled() -> TestResult {
         Ok(())
     })
 }
+
+/// Writes the text, and then fails if it is "invalid".
+struct Text;
+
+impl milena::producer::Serializer<str> for Text {
+    fn serialize(&self, _: &str, value: &str, out: &mut Vec<u8>) -> Result<(), milena::BoxError> {
+        out.extend(value.bytes());
+        if value == "invalid" { Err("refused".into()) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn typed_producer_sends_each_value_alone() -> TestResult {
+    with_four_partitions(|address| {
+        let producer = Producer::builder(address).build()?.typed(Text);
+        let send = |value| wait(producer.send(Record::to("t").partition(0), value));
+        wait(send("first")?)?;
+        assert_eq!(send("invalid").expect_err("the serializer fails").kind(), ErrorKind::Refused);
+        wait(send("second")?)?;
+        wait(send("third")?)?;
+        let mut consumer = Consumer::builder(address).build()?;
+        consumer.assign([(TopicPartition::new("t", 0), StartAt::Beginning)])?;
+        let mut stream = consumer.stream();
+        for value in ["first", "second", "third"] {
+            assert_eq!(wait(stream.next()).ok_or("closed")??.value_str()?, value);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn interceptor_works_without_a_partitioner() -> TestResult {
+    with_four_partitions(|address| {
+        let audit = Audit::default();
+        let producer = blocking::Producer::builder(address).interceptor(audit.clone()).build()?;
+        producer.send(Record::to("t").partition(1).value("v"))?.wait()?;
+        producer.close(LIMIT)?;
+        assert_eq!(*audit.0.lock().expect("no panic"), [(1, Some(0))]);
+        let mut consumer = blocking::Consumer::builder(address).build()?;
+        consumer.assign([(TopicPartition::new("t", 1), StartAt::Beginning)])?;
+        let record = consumer.poll()?.ok_or("closed")?.iter().next().ok_or("no record")??;
+        assert!(record.headers.last("length").is_some());
+        Ok(())
+    })
+}

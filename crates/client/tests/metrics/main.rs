@@ -110,6 +110,10 @@ async fn cancelled_poll_counts_as_ended() -> TestResult {
     assert_eq!(consumer.metrics().get("last-poll-seconds-ago"), Some(-1.0));
     timeout(Duration::ZERO, consumer.poll()).await.expect_err("there are no records");
     assert_positive(&consumer.metrics(), "last-poll-seconds-ago");
+    let mut worker = Consumer::builder(cluster.bootstrap()).share_group("q").build()?;
+    worker.subscribe(["t"])?;
+    timeout(Duration::ZERO, worker.poll()).await.expect_err("there are no records");
+    assert_positive(&worker.metrics(), "last-poll-seconds-ago");
     Ok(())
 }
 

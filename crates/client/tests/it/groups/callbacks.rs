@@ -60,7 +60,7 @@ async fn consumer_73_timeout_of_close_says_what_it_waited_for() -> TestResult {
     Ok(broker.shutdown().await?)
 }
 
-/// Its `assigned` counts its calls, and then holds `work` until `gate` has a permit.
+/// Its `assigned` counts its calls, and then holds `work` until `gate` has a permit. It panics if `gate` is closed.
 #[derive(Clone)]
 struct SlowListener {
     calls: Arc<watch::Sender<usize>>,
@@ -72,7 +72,8 @@ impl RebalanceListener for SlowListener {
     async fn assigned(&mut self, _: &GroupControl, _: &[TopicPartition]) -> milena::Result<()> {
         let _work = self.work.lock().await;
         self.calls.send_modify(|calls| *calls += 1);
-        self.gate.acquire().await.map(drop).map_err(milena::Error::other)
+        drop(self.gate.acquire().await.expect("this panic is part of a test"));
+        Ok(())
     }
 }
 
@@ -105,6 +106,28 @@ async fn consumer_92_callback_outlives_a_dropped_poll() -> TestResult {
     // A callback that continued only in the next poll would keep its lock.
     drop(tokio::time::timeout(LIMIT, listener.work.lock()).await?);
     assert_eq!((read(&mut consumer, 1).await?, *listener.calls.borrow()), (vec![0], 1));
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test]
+async fn consumer_92_callback_ends_with_its_consumer() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let listener = SlowListener::new();
+    let consumer = listener.interrupt(member(&broker)).await?;
+    assert!(listener.work.try_lock().is_err(), "the callback is running");
+    drop(consumer);
+    drop(tokio::time::timeout(LIMIT, listener.work.lock()).await?);
+    Ok(broker.shutdown().await?)
+}
+
+#[tokio::test]
+async fn consumer_92_panic_of_a_callback_reaches_the_next_poll() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let listener = SlowListener::new();
+    let mut consumer = listener.interrupt(member(&broker)).await?;
+    listener.gate.close();
+    let polled = tokio::time::timeout(LIMIT, tokio::spawn(async move { consumer.poll().await })).await?;
+    assert!(polled.is_err_and(|error| error.is_panic()));
     Ok(broker.shutdown().await?)
 }
 

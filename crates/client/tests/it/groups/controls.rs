@@ -160,6 +160,7 @@ async fn member_that_unsubscribes_can_assign_partitions() -> TestResult {
     consumer.subscribe(["t"])?;
     polled(consumer.poll()).await?;
     assert_eq!(consumer.control().assignment(), [first(), second()]);
+    consumer.subscribe(["t"])?;
     consumer.subscribe([""; 0])?;
     assert!(consumer.assign([(first(), StartAt::End)]).is_err(), "it has not left yet");
     consumer.unsubscribe().await?;
@@ -178,5 +179,29 @@ async fn invalid_subscriptions_are_refused() -> TestResult {
     assert!(consumer.subscribe_pattern(Pattern::for_broker("")).is_err());
     consumer.subscribe_pattern(Pattern::for_broker("t.*"))?;
     assert!(builder().share_group("q").build()?.subscribe([" "]).is_err());
+    Ok(())
+}
+
+/// A control keeps the shared state alive, but must not keep the driver.
+#[tokio::test]
+async fn dropped_client_ends_its_driver() -> TestResult {
+    let builder = || Consumer::builder("localhost:1");
+    let (consumer, member) = (builder().build()?, builder().group("g").build()?);
+    let (worker, producer) = (builder().share_group("q").build()?, Producer::builder("localhost:1").build()?);
+    let watches = [consumer.metadata(), member.metadata(), worker.metadata(), producer.metadata()];
+    let _controls = (consumer.control(), member.control(), worker.control());
+    drop((consumer, member, worker, producer));
+    for watch in watches {
+        assert!(timeout(LIMIT, watch.changed(u64::MAX)).await?.closed);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn close_returns_when_the_driver_has_ended() -> TestResult {
+    let consumer = Consumer::builder("localhost:1").build()?;
+    let watch = consumer.metadata();
+    consumer.close().await;
+    assert!(watch.view().closed);
     Ok(())
 }

@@ -53,6 +53,25 @@ async fn share_06_undeserializable_record_is_released_by_default() -> TestResult
 }
 
 #[tokio::test]
+async fn share_06_record_that_is_no_text_is_released_by_default() -> TestResult {
+    let (broker, _dir) = with_queue().await?;
+    let mut worker = worker(&broker)?;
+    expect(&mut worker, ALL).await;
+    let producer = Producer::builder(broker.bootstrap()).linger(LIMIT).build()?;
+    for (key, value) in [(b"k", b"v"), (b"\xff", b"v"), (b"k", b"\xff")] {
+        drop(producer.send(Record::to("t").key(key).value(value)).await?);
+    }
+    producer.close(LIMIT).await?;
+    let [text, key, value] = expect(&mut worker, [(3, 1), (4, 1), (5, 1)]).await;
+    assert_eq!((text.key_str()?, text.value_str()?), ("k", "v"));
+    assert!(key.key_str().is_err() && value.value_str().is_err());
+    let results = worker.commit_per_partition().await;
+    assert!(results.len() == 1 && results[&first()].is_ok(), "{results:?}");
+    expect(&mut worker, [(4, 2), (5, 2)]).await;
+    Ok(())
+}
+
+#[tokio::test]
 async fn share_07_renewed_record_returns_with_a_later_deadline() -> TestResult {
     let (broker, _dir) = with_queue().await?;
     let mut worker = worker(&broker)?;
@@ -90,6 +109,31 @@ async fn share_13_other_members_get_the_records_after_a_close() -> TestResult {
 }
 
 #[tokio::test]
+async fn share_13_close_in_the_background_sends_acknowledgements() -> TestResult {
+    let (broker, _dir) = with_queue().await?;
+    let mut dropped = worker(&broker)?;
+    expect(&mut dropped, ALL).await[0].accept();
+    drop(dropped);
+    let mut closed = worker(&broker)?;
+    expect(&mut closed, [(1, 2), (2, 2)]).await[0].accept();
+    closed.control().close();
+    assert!(tokio::time::timeout(LIMIT, closed.poll()).await??.is_none());
+    expect(&mut worker(&broker)?, [(2, 3)]).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn worker_that_has_unsubscribed_can_only_commit() -> TestResult {
+    let (broker, _dir) = with_queue().await?;
+    let mut worker = worker(&broker)?;
+    expect(&mut worker, ALL).await;
+    worker.unsubscribe();
+    worker.commit().await?;
+    assert!(tokio::time::timeout(LIMIT, worker.poll()).await?.is_err());
+    Ok(())
+}
+
+#[tokio::test]
 async fn share_10_failed_commit_names_the_offsets() -> TestResult {
     let (broker, _dir) = with_queue().await?;
     let mut worker = worker(&broker)?;
@@ -98,6 +142,16 @@ async fn share_10_failed_commit_names_the_offsets() -> TestResult {
     let error = worker.commit().await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::CommitFailed);
     assert!(error.to_string().contains("from offset 0 to 2 may be processed twice"), "{error}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn share_10_close_returns_a_failed_acknowledgement() -> TestResult {
+    let (broker, _dir) = with_queue().await?;
+    let mut worker = worker(&broker)?;
+    expect(&mut worker, ALL).await[0].accept();
+    broker.shutdown().await?;
+    assert_eq!(worker.close(Duration::ZERO).await.unwrap_err().kind(), ErrorKind::CommitFailed);
     Ok(())
 }
 

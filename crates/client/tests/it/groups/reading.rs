@@ -127,8 +127,8 @@ async fn consumer_04_broker_matches_its_pattern_or_refuses_it() -> TestResult {
 }
 
 /// The application only logs the error, and continues.
-#[tokio::test(flavor = "multi_thread")]
-async fn consumer_27_commit_does_not_pass_an_undecodable_batch() -> TestResult {
+/// A cluster with three batches of one record. A response with all three cannot be decoded from the second, while the guard lives.
+async fn with_damaged_batch() -> Result<(EmbeddedCluster, impl Sized), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::builder().memory().brokers(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).build()?;
@@ -145,7 +145,32 @@ async fn consumer_27_commit_does_not_pass_an_undecodable_batch() -> TestResult {
             }
         }
     });
-    let _fault = cluster.intercept(Intercept::on(ApiKey::Fetch), damage_second_batch)?;
+    let fault = cluster.intercept(Intercept::on(ApiKey::Fetch), damage_second_batch)?;
+    Ok((cluster, fault))
+}
+
+#[tokio::test]
+async fn consumer_27_transaction_ends_before_an_undecodable_batch() -> TestResult {
+    let (cluster, _fault) = with_damaged_batch().await?;
+    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let builder = builder.set("isolation.level", "read_committed").set("check.crcs", "false");
+    let mut consumer = builder.auto_commit(false).build()?;
+    consumer.subscribe(["t"])?;
+    let producer = Producer::builder(cluster.bootstrap()).transactional("x").build().await?;
+    let mut session = milena::producer::TransactSession::new(consumer, producer)?;
+    let control = session.control();
+    let mut batch = session.next().await?.ok_or("closed")?;
+    let offsets =
+        batch.records().map(|record| record.map(|read| read.offset).map_err(|error| error.offset()));
+    assert_eq!(Vec::from_iter(offsets), [Ok(0), Err(Some(1))]);
+    batch.commit().await?;
+    assert_eq!(control.committed([first()]).await?[&first()], 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn consumer_27_commit_does_not_pass_an_undecodable_batch() -> TestResult {
+    let (cluster, _fault) = with_damaged_batch().await?;
     let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let mut consumer = builder.set("check.crcs", "false").build()?;
     consumer.subscribe(["t"])?;

@@ -127,7 +127,10 @@ async fn transactions_16_dropped_batch_comes_again() -> TestResult {
         assert!(is_committed(copy(&mut session).await?).await?);
     }
     assert_eq!(committed_offset(&session.control()).await?, Some(3));
+    assert_eq!(session.producer().partitions_for("t").await?.len(), 1);
+    let watch = session.producer().metadata();
     tokio::spawn(session.close(LIMIT)).await??;
+    assert!(watch.view().closed);
     assert_eq!(results(&broker).await?, ["0", "1", "2"]);
     Ok(())
 }
@@ -294,5 +297,15 @@ async fn transactions_81_batch_of_a_deleted_topic_skips_nothing_of_the_new_one()
     let old: &[&str] = if is_committed(batch).await? { &["0", "1"] } else { &[] };
     assert!(is_committed(copy(&mut session).await?).await?);
     assert_eq!(results(&broker).await?, [old, &["10", "11", "12"]].concat());
+    Ok(())
+}
+
+#[tokio::test]
+async fn transactions_16_send_returns_a_permanent_failure() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
+    let batch = copy(&mut session).await?;
+    assert_eq!(batch.send(result(&"v".repeat(2 << 20))).await.unwrap_err().kind(), ErrorKind::RecordTooLarge);
     Ok(())
 }
