@@ -32,8 +32,15 @@ impl Producer {
 
     async fn start_with(brokers: i16, version: i16, session_timeout: Duration) -> Self {
         let builder = EmbeddedCluster::builder().brokers(brokers.into()).session_timeout(session_timeout);
-        let cluster =
-            builder.configure(move |config| config.transactions.version = version).start().await.unwrap();
+        Self::start_on(
+            builder.configure(move |config| config.transactions.version = version).start().await.unwrap(),
+            brokers,
+            version,
+        )
+        .await
+    }
+
+    async fn start_on(cluster: EmbeddedCluster, brokers: i16, version: i16) -> Self {
         cluster.create_topic("t", brokers.into(), brokers).await.unwrap();
         let mut producer = Self { cluster, is_v2: version == 2, id: -1, epoch: -1 };
         producer
@@ -258,6 +265,38 @@ async fn transactions_40_unreachable_coordinator_is_retriable() {
     drop(fault);
     assert_eq!(producer.produce(12, remote, 1).await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     producer.write(&[remote]).await;
+}
+
+#[tokio::test]
+async fn transactions_40_only_version_2_requires_sequence_0() {
+    for (version, expected) in [(1, ErrorCode::NONE), (2, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)] {
+        assert_eq!(Producer::start(1, version).await.produce(12, 0, 1).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn transactions_40_leader_waits_only_to_add_a_partition() {
+    let builder = EmbeddedCluster::builder().brokers(2).session_timeout(SOON);
+    let builder = builder.configure(|config| config.transactions.add_partitions_timeout = SOON);
+    let producer = Producer::start_on(builder.start().await.unwrap(), 2, 2).await;
+    let cluster = &producer.cluster;
+    let remote = (0..2)
+        .find(|number| cluster.leader("t", *number) != cluster.leader(COORDINATOR.0, COORDINATOR.1))
+        .unwrap();
+    let busy = move |_: &AddPartitionsToTxnRequest| {
+        use add_partitions_to_txn_response::*;
+        let partition_error_code = ErrorCode::CONCURRENT_TRANSACTIONS;
+        let result = AddPartitionsToTxnPartitionResult { partition_index: remote, partition_error_code };
+        let topic = AddPartitionsToTxnTopicResult { name: "t".into(), results_by_partition: vec![result] };
+        let result = AddPartitionsToTxnResult { transactional_id: "y".into(), topic_results: vec![topic] };
+        AddPartitionsToTxnResponse { results_by_transaction: vec![result], ..Default::default() }
+    };
+    for (version, expected) in [(11, ErrorCode::TRANSACTION_ABORTABLE), (12, ErrorCode::NONE)] {
+        let once = Intercept::on(ApiKey::AddPartitionsToTxn).times(1);
+        let _fault = cluster.intercept(once, InterceptAction::respond(busy)).unwrap();
+        let response = producer.connect(("t", remote)).await.call(version, &producer.batch(remote, 0)).await;
+        assert_eq!(response.responses[0].partition_responses[0].error_code, expected);
+    }
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::records::{BatchBuilder, Seal};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
@@ -16,7 +17,9 @@ use super::recreation::{OTHER, OWN, leader_append, manager, records, role};
 use super::view::append_aborted;
 use crate::configs::DEFAULT_REPLICA_LAG_TIME_MAX;
 use crate::replica_manager::purgatory::Waiter;
-use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerFetch, FollowerLogs};
+use crate::replica_manager::replica::{
+    AlterPartition, FollowedPartition, FollowerAppend, FollowerFetch, FollowerLogs, SessionClock,
+};
 use crate::replica_manager::replication::LocalLogs;
 use crate::replica_manager::{LeaderAppend, Partition, ReplicaManager};
 
@@ -434,4 +437,71 @@ fn progress_counts_the_bytes_that_each_reader_can_fetch() {
     assert_eq!(bytes(&replicated), [size, 0]);
     replicated.update_follower_fetch_state(fetch_from(3), 0, Duration::ZERO).unwrap();
     assert!(bytes(&replicated).iter().all(|bytes| *bytes > i32::MAX as u64), "enough for any fetch");
+}
+
+#[test]
+fn replication_25_idle_follower_is_in_sync_only_in_its_session() {
+    for has_left in [false, true] {
+        let (_manager, partition) = leader_with_min_isr("1", &[OWN, OTHER]);
+        let (session, later) = (Arc::new(SessionClock::default()), DEFAULT_REPLICA_LAG_TIME_MAX * 9);
+        partition.update_follower_fetch_state(fetch_from(0), 0, Duration::ZERO).unwrap();
+        partition.set_follower_idle(OTHER, &session);
+        if has_left {
+            partition.end_follower_session(OTHER);
+        }
+        session.set(later);
+        append(&partition, later);
+        partition.maybe_shrink_isr(later);
+        let shrink = AlterPartition { leader_epoch: 0, partition_epoch: 0, isr: vec![(OWN, -1)] };
+        assert_eq!(partition.is_pending(&shrink), has_left);
+    }
+}
+
+#[test]
+fn log_32_low_watermark_waits_for_the_followers() {
+    let (_manager, partition) = leader_with_min_isr("1", &[OWN]);
+    append(&partition, Duration::ZERO);
+    assert_eq!(partition.delete_records(3), Ok(3));
+    for start in [1, 3] {
+        partition.update_follower_log_start(OTHER, start);
+        assert_eq!(partition.low_watermark(|id| id == OTHER), Ok(start));
+    }
+}
+
+#[test]
+fn log_32_only_a_purely_compacted_topic_refuses_a_deletion() {
+    for (policy, expected) in [
+        ("compact", Err(ErrorCode::POLICY_VIOLATION)),
+        ("compact,delete", Ok(0)),
+        ("delete", Ok(0)),
+        ("", Ok(0)),
+    ] {
+        let (manager, partition) = leader_with_min_isr("1", &[OWN]);
+        manager.configs.set_topic("t", &[("cleanup.policy".to_owned(), policy.to_owned())].into());
+        manager.topic_configs_changed("t");
+        assert_eq!(partition.delete_records(0), expected, "{policy}");
+    }
+}
+
+#[test]
+fn registration_belongs_to_one_partition() {
+    let [(_first, own), (_second, other)] = [(); 2].map(|()| leader_with_min_isr("1", &[OWN]));
+    let registration = own.register(&Arc::default(), 0);
+    assert!(own.has_registered(&registration) && !other.has_registered(&registration));
+}
+
+/// The follower has three records in each of the epochs 1, 3 and 5.
+#[test]
+fn replication_28_follower_truncates_to_the_common_epoch() {
+    for (epoch, end_offset, expected) in [(3, 9, 6), (3, 3, 3), (4, 3, 6), (5, 99, 9), (0, 0, 0)] {
+        let manager = manager(&MemoryFileSystem::shared());
+        for epoch in [1, 3, 5] {
+            manager.become_leader_or_follower(&[role(TOPIC, OWN, epoch, &[OWN, OTHER])]);
+            append(&manager.partition("t", 0).unwrap(), Duration::ZERO);
+        }
+        manager.become_leader_or_follower(&[role(TOPIC, OTHER, 6, &[OWN, OTHER])]);
+        let partition = manager.partition("t", 0).unwrap();
+        partition.truncate(6, &EpochEndOffset { epoch, end_offset }, 0).unwrap();
+        assert_eq!(partition.log_end().end_offset, expected, "epoch {epoch} ends at {end_offset}");
+    }
 }

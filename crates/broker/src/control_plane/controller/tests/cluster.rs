@@ -504,7 +504,9 @@ fn elections_71_lower_min_isr_clears_the_elr() {
         cluster.fail(&[3]);
         cluster.alter_partition(&[1]).unwrap();
         assert_eq!(cluster.partition().elr, [2]);
+        cluster.requests();
         lower(&mut cluster.engine);
+        assert_eq!(cluster.engine.poll_effect(), Some(Effect::Persist));
         assert!(cluster.partition().elr.is_empty());
     }
 }
@@ -886,4 +888,24 @@ fn new_controller_completes_a_deletion() {
     );
     assert!(cluster.engine.state().deleting.is_empty());
     cluster.engine.handle_create_topic(again, false).unwrap();
+}
+
+#[test]
+fn elections_20_unclean_default_elects_missing_leaders() {
+    let mut cluster = Cluster::with_partition([1, 2, 3], &[1, 2]);
+    cluster.alter_partition(&[1]).unwrap();
+    cluster.fail(&[1]);
+    for (is_enabled, leader) in [(false, NO_LEADER), (true, 2)] {
+        cluster.engine.set_unclean_default(is_enabled);
+        assert_eq!(cluster.partition().leader, leader);
+    }
+}
+
+#[test]
+fn elections_22_shutdown_outside_the_isr_changes_nothing() {
+    let mut cluster = Cluster::with_partition([1, 2], &[1, 2]);
+    cluster.alter_partition(&[1]).unwrap();
+    let before = cluster.partition().clone();
+    assert_eq!(cluster.engine.handle_controlled_shutdown(2, -1), Ok(Vec::new()), "-1 is any broker epoch");
+    assert_eq!(cluster.partition(), &before);
 }

@@ -377,3 +377,17 @@ fn quota_delays_only_a_follower_that_is_behind() {
         assert_eq!(fetcher.next_timeout(), pause.map(|pause| BACKOFF + pause));
     }
 }
+
+#[test]
+fn session_names_only_changed_and_removed_partitions() {
+    let (mut fetcher, mut logs) = following(2);
+    fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    let response = FetchResponse { session_id: 5, ..respond(vec![data(0, b"")]) };
+    fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
+    logs.ends.get_mut(&name(0)).unwrap().high_watermark = 9;
+    fetcher.remove_partition(&name(1));
+    let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
+    assert!(request.topics.is_empty(), "the leader knows which high watermark it has sent");
+    let [forgotten] = &request.forgotten_topics_data[..] else { panic!("{request:?}") };
+    assert_eq!((forgotten.topic_id, &forgotten.partitions[..]), (TOPIC, &[1][..]));
+}

@@ -332,3 +332,20 @@ fn isr_of_another_epoch_is_not_applied() {
         assert_eq!(state.isr().len(), size, "{leader_epoch}, {partition_epoch}");
     }
 }
+
+#[test]
+fn failed_follower_in_the_isr_keeps_its_position() {
+    let mut state = leader(&[1, 2, 3], 10);
+    let _changes = fetch(&mut state, 2, 10, at(1));
+    let _changes = state.handle_follower_failure(2, at(2));
+    assert_eq!(fetch(&mut state, 3, 10, at(3)).high_watermark, Some(10));
+}
+
+#[test]
+fn response_to_another_isr_change_is_ignored() {
+    let mut state = leader(&[1, 2], 10);
+    let request = fetch(&mut state, 3, 10, at(1)).alter_partition.unwrap();
+    let other = AlterPartition { isr: vec![(1, -1)], ..request.clone() };
+    let _changes = state.handle_alter_partition_response(&other, altered(&other), at(2));
+    assert_eq!((state.isr().len(), state.pending_alter_partition()), (2, Some(&request)));
+}
