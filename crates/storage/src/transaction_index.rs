@@ -134,3 +134,19 @@ impl TransactionIndex {
         Ok(self.files.get_or_init(|| TransactionIndexFiles { index, count }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_needs_its_version_and_a_record_before_the_marker() {
+        for (version, last_offset, is_valid) in [(0, 6, true), (1, 6, false), (0, 5, false), (0, 4, false)] {
+            let entry = AbortedTxn { producer_id: 1, first_offset: 5, last_offset, last_stable_offset: 7 };
+            let mut bytes = Vec::new();
+            entry.write(&mut bytes);
+            bytes[1] = version;
+            assert_eq!(AbortedTxn::read(&bytes), is_valid.then_some(entry));
+        }
+    }
+}

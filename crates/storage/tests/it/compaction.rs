@@ -314,7 +314,7 @@ fn log_32_kill_during_compaction_leaves_valid_indexes() {
         let fs: SharedFileSystem = Arc::new(faulty.clone());
         let mut log = open_compacted(&fs, compacted());
         for n in 0..60 {
-            put(&mut log, &[(&format!("k{}", n % 40), Some("value"))]);
+            put(&mut log, &[(&format!("k{}", n % 40), Some(&format!("{n:5}")))]);
         }
         log.flush(i64::MAX).unwrap();
         let (recovery_point, records) = (log.recovery_point(), found(&log));
@@ -323,7 +323,7 @@ fn log_32_kill_during_compaction_leaves_valid_indexes() {
         let is_done = clean(&mut log, NOW).is_ok();
         drop(log);
         let log = open(&disk, LogOptions { recovery_point, ..options(large()) });
-        assert_eq!(replay(&found(&log)), replay(&records));
+        assert_eq!((replay(&found(&log)), log.log_end_offset()), (replay(&records), 60));
         for base in log.segment_base_offsets() {
             let len = |suffix: &str| {
                 let path = Path::new("data/orders-0").join(format!("{base:020}.{suffix}"));

@@ -141,3 +141,27 @@ fn log_32_delete_records_accepts_both_ends_of_the_log() {
     assert_eq!(error_of(&mut log, three()), None);
     assert_eq!([0, 3].map(|offset| log.delete_records(offset, 3).ok()), [Some(0), Some(3)]);
 }
+
+#[test]
+fn restarted_follower_has_only_the_batches_of_its_leader() {
+    for start in [3, 4] {
+        let mut log = log_with(|_| {});
+        log.append_as_leader(three(), 5, AppendOrigin::Client, NOW).unwrap();
+        log.truncate_fully_and_start_at(start, NOW).unwrap();
+        assert_eq!(log.leader_epochs().latest_epoch(), None);
+        log.append_as_follower(three_at(3), NOW).unwrap();
+        assert_eq!((log.segment_base_offsets(), log.log_start_offset()), (vec![3], start));
+    }
+}
+
+#[test]
+fn duplicate_has_the_time_of_its_first_append() {
+    for (kind, expected) in [("CreateTime", None), ("LogAppendTime", Some(NOW))] {
+        let mut log = log_with(|config| config.set("message.timestamp.type", kind).unwrap());
+        for now_ms in [NOW, NOW + 9] {
+            let batch = Batch::of(&["v"]).produced_by(1, 0, 0).bytes();
+            let info = log.append_as_leader(batch, 0, AppendOrigin::Client, now_ms).unwrap();
+            assert_eq!((info.duplicate, info.log_append_time), (now_ms > NOW, expected));
+        }
+    }
+}
