@@ -315,4 +315,13 @@ mod tests {
         }
         Ok(())
     }
+
+    #[test]
+    fn error_is_returned_after_the_items_before_it() {
+        let mut partition = ConsumedPartition::new(Offset::Beginning);
+        partition.push_end(0, 5);
+        partition.push_error(milena::Error::other("failed"));
+        let items = [(); 3].map(|()| partition.pop(true));
+        assert!(matches!(items, [Some(Err(ReadStop::End(0))), Some(Err(ReadStop::Failed(_))), None]));
+    }
 }

@@ -249,3 +249,15 @@ fn rdkafka_62_seek_back_lowers_the_stored_offset() {
     drop(consumer);
     assert_eq!(cluster.committed(), Offset::Offset(4));
 }
+
+#[test]
+fn rdkafka_60_commit_of_stored_offsets_does_not_undo_a_later_one() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 9, 1);
+    let consumer = cluster.consumer(1, &[("auto.commit.interval.ms", "0")]);
+    while next_offset(&consumer) < 4 {}
+    consumer.commit(&list(1, Offset::Offset(7)), CommitMode::Sync).unwrap();
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
+    drop(consumer);
+    assert_eq!(cluster.committed(), Offset::Offset(7));
+}

@@ -245,8 +245,8 @@ async fn rdkafka_21_exit_waits_for_the_last_commit() {
     assert_eq!(cluster.committed(), Offset::Offset(1));
 }
 
-#[test]
-fn rdkafka_61_offset_of_a_deleted_topic_is_not_committed() {
+/// Returns a consumer whose stored offset belongs to a topic that was deleted and created again.
+fn with_replaced_topic() -> (TestCluster, BaseConsumer<Recorder>) {
     let cluster = TestCluster::new(1, 1);
     cluster.fill(1, 1, 1);
     let properties = [("auto.commit.interval.ms", "0"), ("statistics.interval.ms", "5")];
@@ -262,6 +262,20 @@ fn rdkafka_61_offset_of_a_deleted_topic_is_not_committed() {
         let partition = statistics.topics.get("t").and_then(|topic| topic.partitions.get(&0));
         partition.is_some_and(|known| (known.app_offset, known.next_offset, known.hi_offset) == (1, 0, 0))
     });
+    (cluster, consumer)
+}
+
+#[test]
+fn rdkafka_61_offset_of_a_deleted_topic_fails_one_commit() {
+    let (cluster, consumer) = with_replaced_topic();
+    let results = [(); 2].map(|()| consumer.commit_consumer_state(CommitMode::Sync));
+    assert!(results[0].is_err() && results[1].is_ok(), "{results:?}");
+    assert_eq!(cluster.committed(), Offset::Invalid);
+}
+
+#[test]
+fn rdkafka_61_offset_of_a_deleted_topic_is_not_committed() {
+    let (cluster, consumer) = with_replaced_topic();
     drop(consumer);
     assert_eq!(cluster.committed(), Offset::Invalid);
 }
