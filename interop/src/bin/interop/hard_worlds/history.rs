@@ -1,6 +1,6 @@
 //! [`RunHistory`]: what the programs of a run have reported, and the [`Figures`] that follow from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use anyhow::{Context as _, Result, bail};
@@ -41,6 +41,8 @@ pub(super) struct RunHistory {
     /// The partitions and numbers of the records that each process has read, in its order.
     reads: BTreeMap<usize, Vec<(i32, usize)>>,
     restarts: usize,
+    /// The numbers of the records that any process has read.
+    pub(super) read_numbers: BTreeSet<usize>,
     pub(super) records_with_result: usize,
     pub(super) first_error: Option<String>,
 }
@@ -64,7 +66,9 @@ impl RunHistory {
                 return Ok(());
             }
             "record" => {
-                self.reads.entry(process).or_default().push((number()?.try_into()?, number()?));
+                let (partition, number) = (number()?.try_into()?, number()?);
+                self.reads.entry(process).or_default().push((partition, number));
+                self.read_numbers.insert(number);
                 return Ok(());
             }
             "ok" => SendResult::Acknowledged,

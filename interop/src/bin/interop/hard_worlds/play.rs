@@ -15,7 +15,7 @@ use super::programs::SendCommand;
 use super::proxy::Proxy;
 use super::world::{Burst, Role, Step, TopicLayout, World};
 
-/// A client has stalled if one wait takes longer. That is more than delivery.timeout.ms.
+/// A client has stalled if it reads no new record for this time, and a wait does not end. That is more than delivery.timeout.ms.
 const STALL_TIMEOUT: Duration = Duration::from_secs(180);
 const CHECK_INTERVAL: Duration = Duration::from_millis(400);
 const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -253,9 +253,13 @@ impl<'a> WorldRun<'a> {
     }
 
     fn wait_until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<()> {
-        let deadline = Instant::now() + STALL_TIMEOUT;
+        let mut deadline = Instant::now() + STALL_TIMEOUT;
         loop {
+            let read_before = self.history.read_numbers.len();
             let has_crash = self.read_output()?;
+            if self.history.read_numbers.len() > read_before {
+                deadline = Instant::now() + STALL_TIMEOUT;
+            }
             if !has_crash && is_done(self) {
                 return Ok(());
             }
