@@ -216,7 +216,11 @@ fn groups() -> Vec<World> {
     vec![
         world("50kB/s", "").link(downlink).then(&[send(2000)]),
         world("300ms-manual-commits", MANUAL_COMMITS).link(distance(300)).then(&[send(3000), Trickle(20)]),
-        world("quota", "").quota("consumer_byte_rate", 50_000.0).then(&[send(5000)]),
+        // Kafka never returns a batch that exceeds the quota of its whole window, which is about 10 s.
+        world("quota", "")
+            .feeder("milena.batch.max.bytes=100000")
+            .quota("consumer_byte_rate", 50_000.0)
+            .then(&[send(5000)]),
         world("small-fetch-limits", "max.partition.fetch.bytes=2000").then(&[
             send(500),
             Step::Send(Burst { size: 900_000, ..burst(2) }),

@@ -132,11 +132,11 @@ impl Launcher {
     }
 
     /// Starts the producer that writes the input of a group.
-    pub(super) fn start_feeder(&self, topic: &str, bootstrap: &str) -> Result<Program> {
-        let settings = [
-            format!("producer.bootstrap.servers={bootstrap}"),
-            "producer.metadata.max.age.ms=3000".to_owned(),
-        ];
+    pub(super) fn start_feeder(&self, world: &World, topic: &str, bootstrap: &str) -> Result<Program> {
+        let settings =
+            format!("bootstrap.servers={bootstrap} metadata.max.age.ms=3000 {}", world.feeder_settings);
+        let settings: Vec<_> =
+            settings.split_whitespace().map(|setting| format!("producer.{setting}")).collect();
         self.start(Contestant::Milena, "produce", topic, &settings)
     }
 

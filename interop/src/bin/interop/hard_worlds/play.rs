@@ -127,7 +127,7 @@ impl<'a> WorldRun<'a> {
     fn play_steps(&mut self) -> Result<()> {
         if self.world.role.has_group() {
             let Surroundings { cluster, launcher, .. } = self.surroundings;
-            self.add_process(FEEDER, launcher.start_feeder(&self.topic, &cluster.bootstrap())?)?;
+            self.add_process(FEEDER, launcher.start_feeder(self.world, &self.topic, &cluster.bootstrap())?)?;
         }
         self.play_step(Step::Start(0))?;
         self.started_at = Instant::now();

@@ -11,6 +11,8 @@ pub(super) struct World {
     /// `KEY=VALUE` with Java's names, separated by spaces. `{member}` stands for the number of the process.
     pub(super) producer_settings: &'static str,
     pub(super) consumer_settings: &'static str,
+    /// Further settings of the Milena producer that writes the input of a group.
+    pub(super) feeder_settings: &'static str,
     pub(super) topic: TopicLayout,
     /// The link at the start.
     pub(super) link: Link,
@@ -127,6 +129,7 @@ impl World {
             role,
             producer_settings: "",
             consumer_settings: "",
+            feeder_settings: "",
             topic: TopicLayout {
                 partitions: if role == Role::Produce { 1 } else { 3 },
                 replicas: 1,
@@ -145,6 +148,10 @@ impl World {
 
     pub(super) fn consumer(self, consumer_settings: &'static str) -> Self {
         Self { consumer_settings, ..self }
+    }
+
+    pub(super) fn feeder(self, feeder_settings: &'static str) -> Self {
+        Self { feeder_settings, ..self }
     }
 
     pub(super) fn topic(self, settings: &'static str) -> Self {
