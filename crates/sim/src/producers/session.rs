@@ -90,7 +90,8 @@ impl Session {
     }
 
     pub(super) fn note_queued(&self, record: RecordId) {
-        let (mut queued, mut longest, now) = (self.queued.lock(), self.longest_pause.lock(), self.ledger.sim.now());
+        let (mut queued, mut longest, now) =
+            (self.queued.lock(), self.longest_pause.lock(), self.ledger.sim.now());
         *longest = (now - queued.1.unwrap_or(now)).max(*longest);
         *queued = (queued.0 + 1, Some(now));
         self.ledger.note_queued(record, self.client);

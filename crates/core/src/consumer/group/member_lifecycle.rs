@@ -161,6 +161,7 @@ impl MemberLifecycle {
         self.channel.publish(&turn.state.group.member);
         // The application may hold records of lost partitions until it has run their callback.
         let is_in_group = self.is_member() || self.channel.has_events();
+        self.session.note_connections(turn.client.network.any_connected(turn.now), &self.config, turn.now);
         let (readable_until, session_turn_at) = self.session.end_turn(is_in_group, turn.now);
         self.channel.allow_reading(readable_until, turn.now);
         let always = [

@@ -17,13 +17,27 @@ enum FreezeCheck {
     Sent,
 }
 
-/// Notices the two ways in which a session ends without a word from the coordinator.
+/// The time for finding and asking the coordinator after an outage, in addition to the backoff of its connection.
+const OUTAGE_CHECK_MARGIN: Duration = Duration::from_secs(1);
+
+/// What the member knows about an outage of all its connections, while a heartbeat waits for its response.
+#[derive(Clone, Copy, Debug)]
+enum OutageCheck {
+    None,
+    CutOffSince(Instant),
+    /// A broker is connected again. The wait has an end, because a dead coordinator must not stop the records.
+    HoldsRecordsUntil(Instant),
+}
+
+/// Notices the three ways in which a session ends without a word from the coordinator.
 ///
 /// If heartbeats have no response, the member loses its partitions (consumer_39). That timeout counts from the first such heartbeat, so
 /// that a shorter move of the coordinator costs no partitions (consumer_35). With KIP-848 the broker does not report its timeout. The
 /// default of session.timeout.ms is the broker's default too.
 ///
 /// If the process was frozen, it has sent no heartbeats. Its records then wait until the coordinator accepts one (consumer_98).
+///
+/// After an outage of the network, a fetch can be faster than the heartbeat that shows the end of the session (consumer_99).
 #[derive(Debug)]
 pub(super) struct MemberSession {
     timeout_at: Option<Instant>,
@@ -32,6 +46,7 @@ pub(super) struct MemberSession {
     /// The last turn of the driver. None outside of the group.
     last_turn: Option<Instant>,
     check: FreezeCheck,
+    outage: OutageCheck,
 }
 
 impl MemberSession {
@@ -45,6 +60,7 @@ impl MemberSession {
             freeze_time: freeze_time.max(FREEZE_MIN),
             last_turn: None,
             check: FreezeCheck::None,
+            outage: OutageCheck::None,
         }
     }
 
@@ -60,7 +76,21 @@ impl MemberSession {
 
     /// Notes that the coordinator has responded, or that the membership has ended.
     pub(super) fn stop_timeout(&mut self) {
-        self.timeout_at = None;
+        (self.timeout_at, self.outage) = (None, OutageCheck::None);
+    }
+
+    /// Notes whether any broker is connected.
+    pub(super) fn note_connections(&mut self, is_connected: bool, config: &GroupConfig, now: Instant) {
+        self.outage = match self.outage {
+            OutageCheck::None if !is_connected && self.timeout_at.is_some() => OutageCheck::CutOffSince(now),
+            OutageCheck::CutOffSince(since) if is_connected && now - since >= self.freeze_time => {
+                let backoff = config.consumer.client.reconnect_backoff_max;
+                OutageCheck::HoldsRecordsUntil(now + backoff + backoff / 5 + OUTAGE_CHECK_MARGIN)
+            }
+            OutageCheck::CutOffSince(_) if is_connected => OutageCheck::None,
+            OutageCheck::HoldsRecordsUntil(until) if now >= until => OutageCheck::None,
+            unchanged => unchanged,
+        };
     }
 
     pub(super) fn timeout_at(&self) -> Instant {
@@ -81,9 +111,13 @@ impl MemberSession {
             return (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         }
         self.last_turn = Some(now);
+        let turn_at = (now + self.freeze_time / 2).min(self.timeout_at());
+        if let OutageCheck::HoldsRecordsUntil(until) = self.outage {
+            return (Instant::ORIGIN, turn_at.min(until));
+        }
         let readable_until =
             if self.check == FreezeCheck::None { now + self.freeze_time } else { Instant::ORIGIN };
-        (readable_until.min(self.timeout_at()), (now + self.freeze_time / 2).min(self.timeout_at()))
+        (readable_until.min(self.timeout_at()), turn_at)
     }
 
     /// Whether records wait for a heartbeat that is not sent yet.

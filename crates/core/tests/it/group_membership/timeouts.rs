@@ -6,6 +6,7 @@ use std::time::Duration;
 use milena_core::consumer::group::GroupEvent;
 
 use super::*;
+use crate::support::Reach;
 
 #[test]
 fn consumer_39_member_without_coordinator_loses_its_partitions() {
@@ -126,4 +127,43 @@ fn consumer_98_silent_coordinator_does_not_stop_the_records() {
             assert_eq!(world.members[0].read[&partition(0)].len(), count, "{set:?}");
         }
     }
+}
+
+/// A member that has reached no broker for 20 s. Only the leader of its new records accepts connections again.
+fn after_an_outage() -> World {
+    let mut world = World::of_one(1, &[ASSIGNED]);
+    for broker in world.peer().brokers.values_mut() {
+        broker.reach = Reach::Refuses;
+    }
+    (1..=3).for_each(|broker| world.members[0].harness.disconnect(broker, "reset"));
+    world.run(secs(20));
+    world.append(5);
+    world.peer().requests.clear();
+    world.peer().broker(1).reach = Reach::Accepts;
+    world.run_until(secs(3), |world| world.peer().count(ApiKey::Fetch) > 0);
+    world.run(ms(100));
+    world
+}
+
+#[test]
+fn consumer_99_records_wait_for_a_heartbeat_after_an_outage() {
+    for is_removed in [false, true] {
+        let mut world = after_an_outage();
+        assert!(world.members[0].read.is_empty());
+        world.refuse(ApiKey::ConsumerGroupHeartbeat, ErrorCode::UNKNOWN_MEMBER_ID, usize::from(is_removed));
+        world.peer().broker(2).reach = Reach::Accepts;
+        world.run(secs(20));
+        let member = &world.members[0];
+        assert_eq!(
+            (&member.read[&partition(0)], member.lost()),
+            (&vec![0, 1, 2, 3, 4], usize::from(is_removed))
+        );
+    }
+}
+
+#[test]
+fn consumer_99_records_do_not_wait_for_a_dead_coordinator() {
+    let mut world = after_an_outage();
+    world.run_until(secs(3), |world| !world.members[0].read.is_empty());
+    assert_eq!(world.members[0].lost(), 0);
 }
