@@ -210,6 +210,13 @@ impl TxnRequest {
             _ if is_always_fatal(code, settings) => ErrorEffect::Fatal,
             // The coordinator no longer knows whether an earlier attempt has committed.
             (Self::End { .. }, ErrorCode::INVALID_PRODUCER_ID_MAPPING) => ErrorEffect::Fatal,
+            // Others may rely on the commit of a prepared transaction, so the client must not abort it. A new producer can complete it.
+            (
+                Self::End { commits: true },
+                ErrorCode::INVALID_TXN_STATE
+                | ErrorCode::TRANSACTION_ABORTABLE
+                | ErrorCode::UNKNOWN_PRODUCER_ID,
+            ) if settings.has_two_phases => ErrorEffect::Fatal,
             (Self::End { commits: true }, ErrorCode::INVALID_TXN_STATE) if settings.is_v2 => {
                 ErrorEffect::Abortable
             }

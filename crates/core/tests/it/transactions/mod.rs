@@ -351,6 +351,22 @@ fn transactions_29_prepared_transaction_can_only_be_ended() {
 }
 
 #[test]
+fn transactions_29_refused_commit_aborts_nothing() {
+    for code in
+        [ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::UNKNOWN_PRODUCER_ID, ErrorCode::INVALID_TXN_STATE]
+    {
+        let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
+        test.begin();
+        let _delivery = test.send(0, "v");
+        test.call(TransactionHandle::prepare).unwrap();
+        test.inject(EndTxn, Refuse(code));
+        let result = test.call(TransactionHandle::commit_or_abort);
+        assert!(matches!(result, Err(TransactionError::Fatal(_))), "{result:?}");
+        assert_eq!(test.take_requests(), "Produce 13, EndTxn 5");
+    }
+}
+
+#[test]
 fn transactions_29_complete_commits_only_the_decided_state() {
     for (epoch, is_committed) in [(7, true), (6, false)] {
         let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6);
