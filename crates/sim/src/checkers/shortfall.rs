@@ -6,14 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use milena::ErrorKind;
 
 use super::order;
-use super::producers::{Conditions, places};
+use super::producers::{Conditions, Place, places};
 use crate::history::{Failure, History, Outcome};
 
 /// One example for each such producer.
 pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     let conditions = Conditions::of_all(history);
     let committed: BTreeSet<_> = places(history).map(|place| place.record).collect();
-    let mut found = BTreeMap::from_iter(order::find(history, |_| true, |_, _| true));
+    // Without idempotence, each lost response costs a duplicate. Which request gets one is luck that no schedule changes.
+    let is_compared = |producer| {
+        let machine = history.producers.get(&producer);
+        machine.is_some_and(|machine| machine.promises.is_idempotent || !machine.world.has_bad_connections)
+    };
+    let has_order = |_: &_, place: &Place| is_compared(place.record.producer);
+    let mut found = BTreeMap::from_iter(order::find(history, is_compared, has_order));
     // Which request gets an injected error depends on the number of earlier requests, so it is luck that no schedule changes.
     let is_injected = |producer, failure: &Failure| {
         history

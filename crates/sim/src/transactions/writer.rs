@@ -28,6 +28,10 @@ pub(super) async fn build_producer(program: &Program) -> Result<Option<Transacti
     };
     sim.history().instances[program.instance].initialized_at = Some(sim.now());
     if has_two_phases(program) {
+        // Its successor may be about to decide.
+        if !is_newest(program) {
+            return Ok(None);
+        }
         let decided = sim.history().transactions.decided.get(&program.plan.name).copied();
         let decided = decided.map(|(id, epoch)| PreparedTransaction::new(id, epoch));
         let outcome = program.bounded("complete", limit, producer.complete(decided)).await?;
@@ -199,16 +203,18 @@ async fn commit(
     }
 }
 
-/// Stores the decision in the program's database, which accepts only its newest instance. Returns whether it is stored.
+/// Stores the decision in the program's database. Returns whether it is stored.
 fn decide(program: &Program, prepared: PreparedTransaction) -> bool {
-    let mut history = program.sim.history();
-    let machine = history.instances[program.instance].machine;
-    let is_newest = history.instances[program.instance + 1..].iter().all(|later| later.machine != machine);
+    let is_newest = is_newest(program);
     if is_newest {
-        history
-            .transactions
-            .decided
-            .insert(program.plan.name.clone(), (prepared.producer_id, prepared.epoch));
+        let decision = (prepared.producer_id, prepared.epoch);
+        program.sim.history().transactions.decided.insert(program.plan.name.clone(), decision);
     }
     is_newest
+}
+
+/// The program's database accepts only its newest instance.
+fn is_newest(program: &Program) -> bool {
+    let instances = &program.sim.history().instances;
+    instances[program.instance + 1..].iter().all(|later| later.machine != instances[program.instance].machine)
 }

@@ -100,7 +100,11 @@ impl GroupWitness<'_> {
                 *self.history.group.unanswered_joins.entry(self.client).or_default() += 1;
                 PendingGroupRequest::FirstJoin
             }
-            ApiKey::OffsetFetch => PendingGroupRequest::OffsetFetch(sent),
+            ApiKey::OffsetFetch => {
+                // Without an event, a response that arrives next would seem to be older than this request.
+                self.push(NO_PARTITION, Step::AsksForCommitted);
+                PendingGroupRequest::OffsetFetch(sent)
+            }
             ApiKey::ListOffsets => {
                 PendingGroupRequest::ListOffsets(ListOffsetsRequest::decode(body, version).ok()?)
             }
