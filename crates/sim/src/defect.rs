@@ -4,7 +4,7 @@ use bytes::Bytes;
 use milena_core::consumer::share::AcknowledgeType;
 use milena_protocol::messages::{
     EndTxnRequest, FetchRequest, OffsetCommitRequest, ProduceRequest, ShareAcknowledgeRequest,
-    SyncGroupRequest, TxnOffsetCommitRequest,
+    SyncGroupRequest, TxnOffsetCommitRequest, UpdateMetadataRequest,
 };
 use milena_protocol::{ApiKey, Decoder, Message, Request, RequestHead, decode_request_head, encode_request};
 
@@ -14,6 +14,8 @@ const FETCHES_PER_SKIP: i32 = 20;
 /// An error in all brokers. It is simulated by changing the requests that they receive, not their code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defect {
+    /// A broker ignores the topics in UpdateMetadata.
+    LostMetadata,
     /// Records are acknowledged before the followers have them, although the producer uses acks=all.
     EarlyAcknowledgement,
     /// Some fetch responses start one offset too late.
@@ -80,6 +82,10 @@ impl Defect {
                     partition.committed_offset += shift;
                 }
                 encode(&head, &request)
+            }
+            (Self::LostMetadata, ApiKey::UpdateMetadata) => {
+                let request = UpdateMetadataRequest::decode(&mut decoder, head.api_version).ok()?;
+                encode(&head, &UpdateMetadataRequest { topic_states: Vec::new(), ..request })
             }
             (Self::SwappedEnd, ApiKey::EndTxn) => {
                 let request = EndTxnRequest::decode(&mut decoder, head.api_version).ok()?;

@@ -12,7 +12,7 @@ pub use self::disks::Damage;
 use crate::history::Disturbance;
 use crate::network::MachineId;
 use crate::note;
-use crate::sim::{Ending, Host, Sim};
+use crate::sim::{Ending, Host, Sim, Staleness};
 
 const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -129,6 +129,8 @@ pub enum Fault {
     Stale {
         /// Which.
         broker: i32,
+        /// Why not.
+        staleness: Staleness,
     },
     /// A broker's disk loses data while the broker is down.
     Damaged {
@@ -180,7 +182,7 @@ impl Fault {
             | Self::DiskFull { broker }
             | Self::CutOff { broker }
             | Self::Isolate { broker }
-            | Self::Stale { broker }
+            | Self::Stale { broker, .. }
             | Self::Damaged { broker, .. }
             | Self::Skew { broker, .. } => vec![broker],
         }
@@ -257,10 +259,14 @@ impl Fault {
                 blocked(sim, around(broker, brokers(sim)), lasts).await;
                 with(sim, broker, |host| host.cut_off(false));
             }
-            Self::Stale { broker } => {
-                with(sim, broker, |host| host.set_stale(true));
+            Self::Stale { broker, staleness } => {
+                with(sim, broker, |host| host.set_stale(Some(staleness)));
                 sleep(lasts).await;
-                with(sim, broker, |host| host.set_stale(false));
+                with(sim, broker, |host| host.set_stale(None));
+                if staleness == Staleness::Deaf {
+                    // Only a new session brings all metadata.
+                    down(sim, broker, Ending::Killed { is_abrupt: false }, ms(100)).await;
+                }
             }
             Self::Damaged { broker, how, damage } => damage.apply(sim, broker, how, lasts).await,
             Self::Outage { how, is_wiped } => outage::apply(sim, how, is_wiped, lasts).await,

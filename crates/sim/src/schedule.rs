@@ -17,7 +17,7 @@ use crate::network::MachineId;
 use crate::operator::{replicas, settings, topics};
 use crate::plan::cluster::{CONNECTION_LIMITS, REPLICATION_THROTTLES};
 use crate::plan::{FaultKind, TOPIC, Workload, ms, secs};
-use crate::sim::Sim;
+use crate::sim::{Sim, Staleness};
 use crate::swarm::{Drawn, spread};
 use crate::transactions::broker_faults;
 
@@ -201,7 +201,9 @@ impl Schedule {
         let (plan, swarm) = (&sim.plan, &sim.plan.swarm);
         match self.kind {
             FaultKind::StaleMetadata => {
-                tokio::join!(biased; Fault::Stale { broker }.inject(Arc::clone(sim), lasts), replicas::demote(sim, broker));
+                let fault =
+                    Fault::Stale { broker, staleness: chance.pick(&[Staleness::Late, Staleness::Deaf]) };
+                tokio::join!(biased; fault.inject(Arc::clone(sim), lasts), replicas::demote(sim, broker));
             }
             FaultKind::WipedCluster => {
                 Fault::Outage { how: Stop::Kill, is_wiped: true }.inject(Arc::clone(sim), lasts).await;

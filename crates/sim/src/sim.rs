@@ -16,7 +16,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::Instant;
 
-pub use self::host::{Ending, Host};
+pub use self::host::{Ending, Host, Staleness};
 use self::observer::Observer;
 use crate::chance::Chance;
 use crate::history::History;

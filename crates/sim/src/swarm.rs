@@ -17,7 +17,8 @@ const ON: &str = "on";
 
 /// Features and settings that meet in the same code, by the ends of their names. Three of them would rarely be on together by chance, so
 /// half of the seeds have a theme.
-const THEMES: [(&str, &[&str]); 7] = [
+const THEMES: [(&str, &[&str]); 8] = [
+    ("old-brokers", &["stale-metadata", "versions", "versions/Produce", "versions/Fetch", "topic-recreated"]),
     (
         "sequences",
         &[
@@ -39,7 +40,18 @@ const THEMES: [(&str, &[&str]); 7] = [
         "addresses",
         &["stale-metadata", "isolation", "reassignment", "wire/moved", "wire/swapped", "wire/silent"],
     ),
-    ("new-topics", &["topic-recreated", "stale-metadata", "-stores", "-worker", "-handlers", "side-topic"]),
+    (
+        "new-topics",
+        &[
+            "topic-recreated",
+            "stale-metadata",
+            "-stores",
+            "-worker",
+            "kept-records",
+            "-handlers",
+            "side-topic",
+        ],
+    ),
     (
         "membership",
         &[

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::memory;
 use super::operator::Control;
 use super::program::{Polled, Program, error_partition, partition_of};
-use crate::history::{EventId, Partition, Step};
+use crate::history::{ConsumerEvent, EventId, Partition, Step};
 use crate::plan::{CommitStyle, Habit, ReadStyle, ms};
 use crate::sim::Phase;
 use crate::{note, process};
@@ -144,8 +144,11 @@ impl Reading {
                     return LoopEnd::Failed;
                 }
             }
-            if let Some((record, _)) = last {
-                self.commit_after(&record, source.reader()).await;
+            if let Some((record, _)) = last
+                && !self.commit_after(&record, source.reader()).await
+                && program.follows(Habit::Fails, 1)
+            {
+                return LoopEnd::Failed;
             }
         }
     }
@@ -153,7 +156,9 @@ impl Reading {
     async fn run_worker(self, mut queue: mpsc::Receiver<Polled>) {
         loop {
             match timeout(IDLE_TIMEOUT, queue.recv()).await {
-                Ok(Some(record)) if self.handle(&record).await => self.commit_after(&record.0, None).await,
+                Ok(Some(record)) if self.handle(&record).await => {
+                    _ = self.commit_after(&record.0, None).await
+                }
                 Ok(_) => return,
                 Err(_) if self.must_commit() && self.program.sim.phase() != Phase::Running => {
                     self.commit(None).await;
@@ -210,9 +215,9 @@ impl Reading {
         })
     }
 
-    /// Commits in the program's style, after the work on a poll's last record.
-    async fn commit_after(&self, last: &ConsumerRecord, reader: Option<&PartitionReader>) {
-        let (program, Some(control)) = (&self.program, self.group()) else { return };
+    /// Commits in the program's style, after the work on a poll's last record. Returns false if a commit has failed.
+    async fn commit_after(&self, last: &ConsumerRecord, reader: Option<&PartitionReader>) -> bool {
+        let (program, Some(control)) = (&self.program, self.group()) else { return true };
         let partition = partition_of(&last.topic, last.partition);
         self.use_kept_record(control, partition, last).await;
         // A commit of each record would be too slow to catch up.
@@ -220,17 +225,20 @@ impl Reading {
         if control.lag(&super::program::public(partition)) > Some(10)
             && !program.chance().one_in(if is_single { 10 } else { 3 })
         {
-            return;
+            return true;
         }
         match program.plan.commits {
-            CommitStyle::Automatic | CommitStyle::WhenRevoked => {}
+            CommitStyle::Automatic | CommitStyle::WhenRevoked => true,
             CommitStyle::Sync => self.commit(reader).await,
-            CommitStyle::Async => drop(control.commit_async()),
+            CommitStyle::Async => {
+                drop(control.commit_async());
+                true
+            }
             CommitStyle::Record => confirm(program, Some(partition), control.commit_record(last)).await,
         }
     }
 
-    /// Commits or stores a record of an earlier assignment. That must have no effect.
+    /// Commits or stores a record of an earlier assignment or of a deleted topic. That must have no effect.
     async fn use_kept_record(&self, control: &GroupControl, partition: Partition, last: &ConsumerRecord) {
         let program = &self.program;
         if !program.follows(Habit::KeepsRecords, 2) {
@@ -248,15 +256,15 @@ impl Reading {
         }
     }
 
-    /// Commits all handled records, of one reader or of the whole consumer.
-    pub(super) async fn commit(&self, reader: Option<&PartitionReader>) {
+    /// Commits all handled records, of one reader or of the whole consumer. Returns whether that has succeeded.
+    pub(super) async fn commit(&self, reader: Option<&PartitionReader>) -> bool {
         match (reader, self.group()) {
             (Some(reader), _) => {
                 let of = reader.topic_partition();
-                confirm(&self.program, Some(partition_of(&of.topic, of.partition)), reader.commit()).await;
+                confirm(&self.program, Some(partition_of(&of.topic, of.partition)), reader.commit()).await
             }
             (None, Some(control)) => confirm(&self.program, None, control.commit()).await,
-            (None, None) => {}
+            (None, None) => true,
         }
     }
 }
@@ -280,23 +288,27 @@ fn is_without_partitions(error: &Error) -> bool {
     error.kind() == ErrorKind::Refused && error.code().is_none() && error.partition().is_none()
 }
 
-/// Whether the partition was revoked or lost since an event.
+/// Whether the partition was revoked or lost since an event, or has returned a record of another topic with its name.
 fn is_outdated(program: &Program, partition: Partition, since: EventId) -> bool {
     use crate::history::Release::{Lost, Revoked};
     let history = program.sim.history();
-    let mut events = history.consumers.events[since..].iter();
-    events.any(|event| {
-        (event.consumer, event.partition) == (program.id, partition)
-            && matches!(event.step, Step::Released(Revoked | Lost))
+    let (before, after) = history.consumers.events.split_at(since);
+    let is_own = |event: &&ConsumerEvent| (event.consumer, event.partition) == (program.id, partition);
+    let returned =
+        |event: &ConsumerEvent| if let Step::Returned(point) = event.step { Some(point) } else { None };
+    let kept = before.iter().rev().filter(is_own).find_map(returned);
+    after.iter().filter(is_own).any(|event| {
+        matches!(event.step, Step::Released(Revoked | Lost))
+            || returned(event).zip(kept).is_some_and(|(point, kept)| !point.may_be_in(kept.topic_id))
     })
 }
 
-/// Awaits a commit of the handled records of one partition, or of all. Records what its success means.
+/// Awaits a commit of the handled records of one partition, or of all. Records what its success means, and returns whether it has succeeded.
 pub(super) async fn confirm(
     program: &Program,
     of: Option<Partition>,
     commit: impl Future<Output = Result<()>>,
-) {
+) -> bool {
     let called = program.next_event();
     let covered: Vec<_> = program.with_state(|state| {
         let owned = state.owned.iter().filter(|(partition, _)| of.is_none_or(|of| of == **partition));
@@ -309,6 +321,7 @@ pub(super) async fn confirm(
             for (partition, offset) in covered {
                 program.record(partition, Step::Confirmed { called, offset });
             }
+            return true;
         }
         Ok(Err(error)) => {
             program.sim.visit("a commit failed");
@@ -316,4 +329,5 @@ pub(super) async fn confirm(
         }
         Err(_) => program.sim.visit("a commit was dropped"),
     }
+    false
 }

@@ -21,6 +21,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+use crate::defect::Defect;
 use crate::history::Disturbance;
 use crate::network::{Accepted, CLIENT_PORT, INTERNAL_PORT, MachineId};
 use crate::note;
@@ -51,6 +52,15 @@ pub enum Ending {
     PowerCut,
 }
 
+/// What happens to the controller's UpdateMetadata requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Staleness {
+    /// They wait, and so do the new roles behind them.
+    Late,
+    /// They lose their topics. The broker then names itself as the leader of partitions that it refuses.
+    Deaf,
+}
+
 /// A broker's machine.
 #[derive(Debug)]
 pub struct Host {
@@ -68,8 +78,7 @@ pub struct Host {
     is_in_use: AtomicBool,
     /// The number of faults that keep the broker from starting.
     kept_down: AtomicU32,
-    /// While set, the controller's UpdateMetadata requests wait.
-    is_stale: AtomicBool,
+    staleness: Mutex<Option<Staleness>>,
     clock_skew_ms: AtomicI64,
     disk_delay_ms: AtomicU64,
     start_count: AtomicU32,
@@ -132,7 +141,7 @@ impl Host {
             is_cut_off: AtomicBool::new(false),
             is_in_use: AtomicBool::new(plan.brokers.contains(&id)),
             kept_down: AtomicU32::new(0),
-            is_stale: AtomicBool::new(false),
+            staleness: Mutex::default(),
             clock_skew_ms: AtomicI64::new(0),
             disk_delay_ms: AtomicU64::new(u64::try_from(plan.disk.as_millis()).unwrap_or(0)),
             start_count: AtomicU32::new(0),
@@ -163,8 +172,8 @@ impl Host {
     }
 
     /// Holds back the controller's metadata, or lets it pass again.
-    pub fn set_stale(&self, is_stale: bool) {
-        self.is_stale.store(is_stale, Ordering::Relaxed);
+    pub fn set_stale(&self, staleness: Option<Staleness>) {
+        *self.staleness.lock() = staleness;
     }
 
     /// The broker's settings at its start.
@@ -437,9 +446,11 @@ impl RequestTap for ConnectionTap {
         Box::pin(async move {
             let (sim, id, peer) = (&self.sim, self.id, self.peer);
             let is_metadata = request.starts_with(&(ApiKey::UpdateMetadata as i16).to_be_bytes());
-            while is_metadata && sim.host(id).is_some_and(|host| host.is_stale.load(Ordering::Relaxed)) {
+            let staleness = || sim.host(id).filter(|_| is_metadata).and_then(|host| *host.staleness.lock());
+            while staleness() == Some(Staleness::Late) {
                 sleep(WATCH_DELAY).await;
             }
+            let request = if staleness().is_some() { Defect::LostMetadata.spoil(request) } else { request };
             let seen = if sim.trace.is_on() { tap::request(&request) } else { None };
             let response_tap = seen.map(|(seen, summary)| -> ResponseTap {
                 note!(sim.trace, "{peer} -> b{id} {summary}");
