@@ -7,7 +7,7 @@ use milena::ErrorKind;
 
 use super::order;
 use super::producers::{Conditions, Place, places};
-use crate::history::{Failure, History, Outcome};
+use crate::history::{Failure, History, Outcome, ProducerHistory};
 
 /// One example for each such producer.
 pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
@@ -39,7 +39,12 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
             Some(Outcome::Failed(failure)) => {
                 conditions.get(&id.producer).is_some_and(|conditions| !conditions.explains(sent, failure))
             }
-            Some(Outcome::Acknowledged { .. }) => !committed.contains(id),
+            // With fewer acks, a fault loses whatever happens to be under way.
+            Some(Outcome::Acknowledged { .. }) => {
+                let is_safe =
+                    |machine: &ProducerHistory| machine.promises.acks == -1 || !machine.world.has_faults;
+                !committed.contains(id) && history.producers.get(&id.producer).is_some_and(is_safe)
+            }
             None => false,
         };
         if is_short {
