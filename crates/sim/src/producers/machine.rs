@@ -83,7 +83,7 @@ fn world(sim: &Sim) -> ProducerWorld {
     ProducerWorld {
         brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
-        has_false_responses: crate::process::has_false_responses(&sim.plan),
+        has_false_responses: crate::process::has_false_responses(&sim.plan) || has("fault/stale-metadata"),
         holds_requests: has("wire/lost-requests") || has("fault/quotas"),
         has_bad_connections: has("wire/")
             || has("fault/broken-connections")
