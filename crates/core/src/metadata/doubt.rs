@@ -44,6 +44,8 @@ pub(super) struct Doubts {
     pub(super) older_epochs: SortedMap<(Arc<str>, i32), Doubt>,
     /// The consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
     pub(super) unknown_topics: SortedMap<Arc<str>, Doubt>,
+    /// The consecutive responses with fewer partitions, by topic.
+    pub(super) fewer_partitions: SortedMap<Arc<str>, Doubt>,
     pub(super) former_ids: FormerTopicIds,
 }
 

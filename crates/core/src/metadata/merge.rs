@@ -72,6 +72,12 @@ impl Merged {
     }
 }
 
+/// Whether the topic may have been created again with fewer partitions. Without topic ids, nothing else shows that.
+fn may_have_shrunk(known: &TopicInfo, response: &MetadataResponseTopic) -> bool {
+    (known.id.is_zero() || response.topic_id.is_zero())
+        && (1..known.partitions.len()).contains(&response.partitions.len())
+}
+
 /// The inputs of one merge.
 pub(super) struct Merge<'a> {
     /// The topics that the client uses. `None` for all topics of the cluster.
@@ -169,6 +175,7 @@ impl Merge<'_> {
         merged.topic_errors.retain(|topic, _| keeps(topic));
         self.doubts.older_epochs.retain(|(topic, _), _| keeps(topic));
         self.doubts.unknown_topics.retain(|topic, _| keeps(topic));
+        self.doubts.fewer_partitions.retain(|topic, _| keeps(topic));
         self.doubts.former_ids.retain_topics(keeps);
         merged.progress |= merged.cluster.topic_count() != before;
     }
@@ -213,7 +220,15 @@ impl Merge<'_> {
         ) {
             return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
-        if let Some(known) = cached.filter(|known| self.is_known(known, response, &merged.cluster)) {
+        let has_shrunk = cached.is_some_and(|known| may_have_shrunk(known, response));
+        if !has_shrunk {
+            self.doubts.fewer_partitions.remove(&name);
+        } else if !self.confirm_fewer_partitions(&name) {
+            return merged.ask_again.push((name, RefreshReason::OtherTopicId));
+        }
+        let is_known =
+            |known: &&Arc<TopicInfo>| !has_shrunk && self.is_known(known, response, &merged.cluster);
+        if let Some(known) = cached.filter(is_known) {
             // Insert it also if it is unchanged: this clears an earlier authorization or name error.
             return merged.cluster.insert_topic(Arc::clone(known));
         }
@@ -222,7 +237,7 @@ impl Merge<'_> {
         if let Some(replaced) = cached.filter(|_| recreated) {
             self.doubts.former_ids.add(replaced);
         }
-        let base = cached.filter(|_| !recreated);
+        let base = cached.filter(|_| !recreated && !has_shrunk);
         let mut partitions = base.map_or_else(Vec::new, |topic| topic.partitions.clone());
         let expected = partitions.len().max(response.partitions.len());
         partitions.reserve(expected - partitions.len());
@@ -247,6 +262,16 @@ impl Merge<'_> {
         }
         let id = base.filter(|_| response.topic_id.is_zero()).map_or(response.topic_id, |old| old.id);
         self.keep_or_replace(cached, name, id, response.is_internal, partitions, merged);
+    }
+
+    /// Counts a response with fewer partitions. Returns whether to believe it.
+    fn confirm_fewer_partitions(&mut self, name: &Arc<str>) -> bool {
+        let doubt = self.doubts.fewer_partitions.entry(Arc::clone(name)).or_default();
+        let is_confirmed = doubt.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX);
+        if is_confirmed {
+            self.doubts.fewer_partitions.remove(name);
+        }
+        is_confirmed
     }
 
     /// Whether the response equals the known metadata of a topic, and no further refresh is needed. Then nothing is copied.

@@ -613,6 +613,24 @@ fn metadata_14_topics_missing_in_a_response_are_kept() {
 }
 
 #[test]
+fn metadata_14_topic_without_an_id_can_lose_partitions() {
+    let mut pure = Pure::new(2);
+    pure.metadata.handle().want_topic("t");
+    let mut count_after = |leaders: &[i32], responses| {
+        pure.cluster.create("t", leaders);
+        pure.cluster.topics.get_mut("t").expect("created").id = milena_protocol::Uuid::ZERO;
+        for _ in 0..responses {
+            pure.metadata.request_update(RefreshReason::Requested);
+            pure.refresh();
+        }
+        pure.metadata.cluster().topic("t").map(|topic| topic.partitions.len())
+    };
+    assert_eq!(count_after(&[1, 2, 1], 1), Some(3));
+    assert_eq!(count_after(&[2], 2), Some(3), "the broker may lag behind");
+    assert_eq!(count_after(&[2], 60), Some(1));
+}
+
+#[test]
 fn metadata_14_refresh_does_not_copy_unchanged_topics() {
     let mut pure = Pure::new(3);
     // A large cluster: 1,000 topics with 100 partitions each.
