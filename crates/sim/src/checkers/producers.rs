@@ -179,7 +179,8 @@ impl<'a> Conditions<'a> {
             (ErrorKind::Timeout | ErrorKind::Unreachable, _) => sent.queued.is_none(),
             // It may be too short to ask for a topic that was missing before.
             (ErrorKind::UnknownTopic, _) => {
-                sent.queued.is_none() && sent.outcome.as_ref().is_some_and(|(at, _)| *at < sent.at + HEALTHY_DELIVERY)
+                sent.queued.is_none()
+                    && sent.outcome.as_ref().is_some_and(|(at, _)| *at < sent.at + HEALTHY_DELIVERY)
             }
             _ => false,
         }

@@ -189,8 +189,8 @@ impl Change<'_> {
                 replica.complete_below = replica.complete_below.map(|_| offset);
             }
         }
-        // Otherwise the leader may count with other replicas than the controller.
-        if assigned.leader_epoch == self.view.leader_epoch {
+        // Otherwise the leader may count with other replicas than the controller, or bring back lost records.
+        if assigned.leader_epoch == self.view.leader_epoch && archived.losses.is_empty() {
             let copies = replicas.values().filter(|replica| replica.longest >= offset).count();
             let min_in_sync = usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
             let required = min_in_sync.min(assigned.original_replicas().len());
