@@ -493,6 +493,24 @@ fn unhealthy_38_unsent_keyless_records_leave_a_suspect() {
 }
 
 #[test]
+fn unhealthy_38_moved_records_are_sent_in_the_same_turn() {
+    let mut test = three(ProducerConfig { batch_size: 1 << 10, ..config() });
+    // After a pause, the first batch goes alone, so the next record waits in the queue.
+    test.harness.advance(secs(1));
+    host_down(&mut test, 3);
+    let mut stuck = vec![test.send_now(2, "in flight")];
+    while stuck.len() < 2 {
+        stuck.extend(try_append(&mut test, None).ok().filter(|delivery| delivery.partition() == 2));
+        test.harness.poll();
+    }
+    let deadline = test.harness.now + secs(5);
+    while stuck[1].partition() == 2 {
+        assert!(test.harness.step(deadline), "the record has not moved");
+    }
+    assert_eq!(stuck[1].attempts(), 1);
+}
+
+#[test]
 fn unhealthy_38_keyless_records_stay_if_all_brokers_are_silent() {
     let mut test = three(config());
     (1..=3).for_each(|broker| host_down(&mut test, broker));

@@ -120,5 +120,30 @@ fn refused_look_up_fails_its_call_and_its_partition() {
         errors.push(consumer.errors[0].clone());
         assert!(errors.iter().all(|error| error.code() == Some(code)), "{errors:?}");
         assert_eq!((errors[1].topic(), errors[1].partition()), (Some("t"), Some(0)));
+        let is_denied = code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        assert_eq!(errors[1].to_string().contains("cannot be fetched"), !is_denied, "{}", errors[1]);
+    }
+}
+
+#[test]
+fn dropped_look_up_is_not_repeated() {
+    let mut consumer = Consumer::new(&[1], &[]);
+    consumer.harness.peer.script(ApiKey::ListOffsets, |_, _| Reply::Disconnect);
+    let pending = consumer.find(StartAt::End, 1, consumer.harness.now + secs(60));
+    consumer.run(secs(1));
+    drop(pending);
+    consumer.run(secs(1));
+    let count = consumer.count(ApiKey::ListOffsets);
+    consumer.run(secs(9));
+    assert!(count > 0 && consumer.count(ApiKey::ListOffsets) == count);
+}
+
+#[test]
+fn denial_from_before_a_look_up_does_not_fail_it() {
+    let mut consumer = Consumer::new(&[1], &[]);
+    for error in [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::NONE] {
+        consumer.cluster().topic("t").error = error;
+        let pending = consumer.find(StartAt::End, 1, consumer.harness.now + secs(9));
+        assert_eq!(consumer.offsets(pending).is_ok(), error.is_ok());
     }
 }

@@ -411,3 +411,18 @@ fn field_37_failed_look_up_of_the_start_is_repeated() {
         );
     }
 }
+
+#[test]
+fn consumer_84_only_a_pause_makes_auto_commit_refresh_first() {
+    for is_paused in [false, true] {
+        let mut world = World::of_one(2, &[]);
+        if is_paused {
+            world.members[0].handle.consumer().pause(&partition(1));
+        }
+        let before = world.peer().count(ApiKey::Metadata);
+        world.append(5);
+        world.run(secs(9));
+        assert_eq!(world.peer().count(ApiKey::Metadata) > before, is_paused);
+        assert_eq!(world.group().committed[&partition(0)], 5);
+    }
+}

@@ -309,3 +309,13 @@ fn consumer_57_coordinator_without_heartbeats_is_reported() {
         assert_eq!(world.members[0].errors[0].kind(), milena_core::error::ErrorKind::Unsupported, "{api}");
     }
 }
+
+#[test]
+fn heartbeats_and_commits_name_the_group_and_the_instance() {
+    let mut world = World::of_one(1, &[ASSIGNED, ("group.instance.id", "i")]);
+    let heartbeat = heartbeats(&mut world).remove(0);
+    let commit: milena_protocol::messages::OffsetCommitRequest = world.last_sent();
+    for names in [(heartbeat.group_id, heartbeat.instance_id), (commit.group_id, commit.group_instance_id)] {
+        assert_eq!(names, ("g".to_owned(), Some("i".to_owned())));
+    }
+}

@@ -210,3 +210,14 @@ fn missing_topic_is_reported_and_read_when_it_is_created() {
     world.peer().cluster.create("later", &[1, 1]);
     world.run_until(secs(5), |world| world.sizes() == [2]);
 }
+
+#[test]
+fn consumer_02_former_topic_returns_no_more_records() {
+    let mut world = World::of_one(1, &[]);
+    world.members[0].polls = false;
+    world.append(5);
+    world.run(secs(1));
+    world.members[0].subscribe(&["other"]);
+    let polled = world.members[0].poll_once();
+    assert!(polled.is_none(), "{polled:?}");
+}

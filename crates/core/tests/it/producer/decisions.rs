@@ -8,6 +8,7 @@ use milena_core::metadata::RefreshReason;
 use milena_core::producer::{Append, ProduceError};
 use milena_core::record::Record;
 use milena_protocol::messages::PartitionProduceResponse;
+use milena_protocol::messages::produce_response::BatchIndexAndErrorMessage;
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
@@ -200,18 +201,42 @@ fn accumulator_63_requests_with_many_topics_are_full_but_fit() {
 
 #[test]
 fn batches_are_compressed_in_groups_by_at_most_eight_jobs() {
-    for (size, jobs) in [(10, 1), (70_000, 6), (140_000, 8)] {
+    for (size, jobs) in [(10, 1), (70_000, 6), (140_000, 7)] {
         let config = ProducerConfig { compression: Compression::Lz4, ..config() };
-        let mut test = Test::warm(config, 1, &[1; 12]);
+        let mut test = Test::warm(config, 1, &[1; 13]);
         let topic = test.topic();
-        let _sent: Vec<_> =
-            (0..12).map(|partition| test.send_to(&topic, partition, &"v".repeat(size))).collect();
-        test.harness.engine.poll(test.harness.now);
-        let commands = std::iter::from_fn(|| test.harness.engine.poll_command());
-        assert_eq!(
-            commands.filter(|command| matches!(command, Command::Run(_))).count(),
-            jobs,
-            "{size} bytes"
-        );
+        let mut start_jobs = |partitions: std::ops::Range<i32>, size| {
+            partitions.for_each(|partition| drop(test.send_to(&topic, partition, &"v".repeat(size))));
+            test.harness.engine.poll(test.harness.now);
+            let commands = std::iter::from_fn(|| test.harness.engine.poll_command());
+            commands.filter(|command| matches!(command, Command::Run(_))).collect::<Vec<_>>()
+        };
+        let running = [start_jobs(0..1, 10), start_jobs(1..13, size)];
+        assert_eq!(running.map(|jobs| jobs.len()), [1, jobs], "{size} bytes");
     }
+}
+
+#[test]
+fn refusal_of_a_record_outside_the_batch_fails_the_batch() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    let record_errors = vec![BatchIndexAndErrorMessage { batch_index: 1, ..Default::default() }];
+    let error_code = ErrorCode::INVALID_RECORD;
+    let response = PartitionProduceResponse { error_code, record_errors, ..Default::default() };
+    test.fault(Fault::ResponseFrame(Box::new(response)));
+    let delivery = test.send(0, "a");
+    assert!(matches!(test.outcome(delivery), Err(ProduceError::Refused { .. })));
+}
+
+#[test]
+fn accumulator_24_each_request_starts_with_the_next_partition() {
+    let mut test = Test::warm(config(), 1, &[1; 3]);
+    let topic = test.topic();
+    let mut firsts = [(); 3].map(|()| {
+        test.logs.borrow_mut().produced.clear();
+        let sent = (0..3).map(|partition| test.send_to(&topic, partition, "v")).collect();
+        test.outcomes(sent);
+        test.produced()[0].partition
+    });
+    firsts.sort_unstable();
+    assert_eq!(firsts, [0, 1, 2]);
 }
