@@ -68,3 +68,21 @@ async fn metrics_08_transactions_have_spans_and_times() -> TestResult {
     }
     Ok(())
 }
+
+/// No other test drops a producer with 7 or 9 records.
+#[tokio::test]
+async fn only_a_dropped_producer_with_unsent_records_warns() -> TestResult {
+    let cluster = cluster(1, None).await?;
+    for (records, is_closed) in [(0, false), (7, false), (9, true)] {
+        let producer = Producer::builder(cluster.bootstrap()).linger(LIMIT).build()?;
+        let _deliveries = producer.send_all((0..records).map(|_| Record::to("t").partition(0))).await?;
+        if is_closed {
+            let _began = timeout(Duration::ZERO, producer.close(LIMIT)).await;
+        }
+        drop(producer);
+        let has_warned =
+            LOG.lock().expect("no panic").contains(&format!("to wait for them records={records}\n"));
+        assert_eq!(has_warned, records == 7, "{records} records");
+    }
+    Ok(())
+}

@@ -131,6 +131,19 @@ async fn consumer_92_panic_of_a_callback_reaches_the_next_poll() -> TestResult {
     Ok(broker.shutdown().await?)
 }
 
+#[test]
+fn consumer_92_callback_of_an_ended_runtime_runs_again() -> TestResult {
+    let (lasting, ending) = (tokio::runtime::Runtime::new()?, tokio::runtime::Runtime::new()?);
+    let (broker, _dir) = lasting.block_on(broker(1))?;
+    lasting.block_on(produce(&broker, 1, 0..1))?;
+    let listener = SlowListener::new();
+    let mut consumer = ending.block_on(listener.interrupt(member(&broker)))?;
+    drop(ending);
+    listener.gate.add_permits(1);
+    assert_eq!((lasting.block_on(read(&mut consumer, 1))?, *listener.calls.borrow()), (vec![0], 2));
+    Ok(())
+}
+
 #[tokio::test]
 async fn consumer_92_hanging_callback_loses_the_partitions() -> TestResult {
     let (broker, _dir) = broker(1).await?;

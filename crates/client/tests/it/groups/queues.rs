@@ -84,6 +84,33 @@ async fn share_07_renewed_record_returns_with_a_later_deadline() -> TestResult {
 }
 
 #[tokio::test]
+async fn share_12_record_renews_its_own_lock() -> TestResult {
+    let dir = tempfile::tempdir()?;
+    let mut config = BrokerConfig::new(dir.path());
+    for key in ["group.share.min.record.lock.duration.ms", "group.share.record.lock.duration.ms"] {
+        config.set(key, "1000")?;
+    }
+    let broker = Broker::start(config).await?;
+    let admin = Admin::new(broker.bootstrap())?;
+    admin.create_topic(NewTopic::new("t").partitions(1)).await?;
+    admin.alter_share_group_offsets("q", [(first(), 0)]).await?.all()?;
+    let mut worker = worker(&broker)?;
+    // A machine that stalls can lose the lock, so the test may need another attempt.
+    for _ in 0..10 {
+        produce(&broker, 1, 0..1).await?;
+        let Ok(Some(mut records)) = tokio::time::timeout(LIMIT, worker.poll()).await? else { continue };
+        let record = records.remove(0).detach();
+        let deadline = record.lock_deadline();
+        record.keep_locked(LIMIT);
+        wait_until(|| record.is_lost() || record.lock_deadline() > deadline).await?;
+        if record.lock_deadline() > deadline {
+            return Ok(());
+        }
+    }
+    panic!("the lock is never renewed");
+}
+
+#[tokio::test]
 async fn share_09_dropped_detached_record_is_released_at_once() -> TestResult {
     let (broker, _dir) = with_queue().await?;
     let mut holder = worker(&broker)?;

@@ -301,6 +301,25 @@ async fn transactions_81_batch_of_a_deleted_topic_skips_nothing_of_the_new_one()
 }
 
 #[tokio::test]
+async fn transactions_16_batch_has_at_most_max_poll_records() -> TestResult {
+    let (broker, _dir) = broker(3).await?;
+    produce(&broker, 3, 0..6).await?;
+    let consumer = subscribed(member(&broker).set("max.poll.records", "4"))?;
+    let mut session = TransactSession::new(consumer, producer(&broker, "a").await?)?;
+    // A dropped batch comes again, so the loop ends when the consumer has fetched two partitions in time.
+    let largest = async {
+        loop {
+            let count = session.next().await?.ok_or("closed")?.records().count();
+            if count > 2 {
+                return Fallible::Ok(count);
+            }
+        }
+    };
+    assert_eq!(timeout(LIMIT, largest).await??, 4);
+    Ok(())
+}
+
+#[tokio::test]
 async fn transactions_16_send_returns_a_permanent_failure() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..1).await?;
