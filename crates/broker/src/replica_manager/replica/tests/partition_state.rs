@@ -334,11 +334,12 @@ fn isr_of_another_epoch_is_not_applied() {
 }
 
 #[test]
-fn failed_follower_in_the_isr_keeps_its_position() {
-    let mut state = leader(&[1, 2, 3], 10);
+fn failed_follower_in_the_isr_is_left_to_the_controller() {
+    let mut state = leader(&[1, 2], 10);
     let _changes = fetch(&mut state, 2, 10, at(1));
-    let _changes = state.handle_follower_failure(2, at(2));
-    assert_eq!(fetch(&mut state, 3, 10, at(3)).high_watermark, Some(10));
+    let _changes = state.record_leader_append(12, at(2));
+    let _changes = state.handle_follower_failure(2, at(3));
+    assert_eq!((state.maybe_shrink_isr(at(4)).alter_partition, state.high_watermark()), (None, 10));
 }
 
 #[test]
