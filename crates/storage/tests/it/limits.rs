@@ -165,3 +165,10 @@ fn duplicate_has_the_time_of_its_first_append() {
         }
     }
 }
+
+#[test]
+fn batches_of_one_append_get_consecutive_offsets() {
+    let mut log = log_with(|_| {});
+    log.append_as_leader([three(), three()].concat().into(), 0, AppendOrigin::Coordinator, NOW).unwrap();
+    assert!(read_all(&log, 1_000).iter().map(|(offset, _)| *offset).eq(0..6));
+}
