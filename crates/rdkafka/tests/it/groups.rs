@@ -295,7 +295,9 @@ fn rdkafka_61_message_of_an_earlier_ownership_is_refused() {
     consumer.subscribe(&["t"]).unwrap();
     next_offset(&consumer);
     assert!(consumer.store_offset_from_message(&old).is_err());
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
     assert!(consumer.commit_message(&old, CommitMode::Sync).is_err());
+    assert_eq!(consumer.commit_consumer_state(CommitMode::Sync), Ok(()), "it does not repeat the old offset");
 }
 
 #[test]
