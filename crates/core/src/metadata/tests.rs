@@ -163,7 +163,7 @@ fn metadata_64_doubt_ends_with_a_second_broker_or_a_timeout() {
         let (mut doubt, mut at, mut last) = (Doubt::default(), Instant::ORIGIN, false);
         for node in nodes {
             last = doubt.confirm(ResponseSource { node: Some(*node), brokers, at }, 2);
-            at = at + Duration::from_secs(seconds);
+            at += Duration::from_secs(seconds);
         }
         assert_eq!(last, is_confirmed, "{nodes:?} of {brokers} brokers, {seconds} s apart");
     }
@@ -276,7 +276,7 @@ fn rebootstrap_backs_off_until_a_broker_is_ready() {
     let pause = |metadata: &mut Metadata| {
         let (began_at, step) = (metadata.view.updated_at, Duration::from_millis(1));
         while !metadata.rebootstrap(metadata.view.updated_at) {
-            metadata.view.updated_at = metadata.view.updated_at + step;
+            metadata.view.updated_at += step;
         }
         (metadata.view.updated_at - began_at).as_millis()
     };
