@@ -94,6 +94,8 @@ impl TestCluster {
             configure(&mut config);
             cluster.configs.insert(id, config);
             cluster.start_broker(id).await;
+            // So the first broker is the controller.
+            cluster.wait("a controller", |cluster| cluster.controller().is_some()).await;
         }
         cluster.wait("a controller that knows all", Self::all_brokers_known).await;
         cluster
