@@ -285,6 +285,8 @@ impl<'a> Track<'a> {
         is_expected
             || injected.any(|(.., injected)| {
                 code == Some(*injected)
+                    || *injected == ErrorCode::GROUP_ID_NOT_FOUND
+                        && code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
                     || *injected == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
             })
             || consumer.is_extreme

@@ -19,7 +19,12 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
         machine.is_some_and(|machine| machine.promises.is_idempotent || !machine.world.has_bad_connections)
     };
     let has_order = |_: &_, place: &Place| is_compared(place.record.producer);
-    let mut found = BTreeMap::from_iter(order::find(history, is_compared, has_order));
+    // A broker that has forgotten the producer writes the copy on the second connection too (docs/produce.md).
+    let is_once = |producer| {
+        let is_forgotten = |of: &Conditions<'_>| of.machine.promises.is_idempotent && !of.has_sequences();
+        is_compared(producer) && !conditions.get(&producer).is_some_and(is_forgotten)
+    };
+    let mut found = BTreeMap::from_iter(order::find(history, is_once, has_order));
     // Which request gets an injected error depends on the number of earlier requests, so it is luck that no schedule changes.
     let is_injected = |producer, failure: &Failure| {
         history
