@@ -12,7 +12,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::evidence::Evidence;
 use super::group::OFFSETS_TOPIC;
 use crate::history::{
-    CommitResponse, ConsumerEvent, ConsumerState, EventId, History, NO_PARTITION, Point, Release, Step,
+    CommitResponse, ConsumerEvent, ConsumerState, EventId, History, NO_PARTITION, Point, Step,
 };
 
 pub(super) fn check(history: &History) -> Vec<String> {
@@ -91,9 +91,10 @@ impl<'a> Track<'a> {
         match event.step {
             Step::Assigned(start) => return self.assign(Cursor::Start(start), id),
             Step::GotReader => return self.assign(Cursor::NewReader, self.ownership.since),
-            Step::Released(release) => {
+            Step::Released(_) => {
                 (self.cursor, self.is_paused) = (Cursor::Unassigned, false);
-                self.ownership.has_jumped |= release == Release::Dropped;
+                // The end of a reader goes back to the last confirmed commit, and the program may commit a record that it has kept.
+                self.ownership.has_jumped = true;
             }
             Step::Sought(start) => {
                 (self.cursor, self.cursor_since) = (Cursor::Start(start), id);
