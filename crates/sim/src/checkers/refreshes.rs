@@ -38,7 +38,8 @@ fn find_idle_creation(id: u32, machine: &ProducerHistory, history: &History) -> 
         machine.exchanges.iter().filter(|exchange| exchange.at < history.healed_at)
     {
         match kind {
-            ExchangeKind::Metadata { .. } => responses.push(*at),
+            // A response without brokers is a failed refresh.
+            ExchangeKind::Metadata { brokers } if !brokers.is_empty() => responses.push(*at),
             ExchangeKind::Refresh { may_create: true } => {
                 let Some(since) = responses.iter().nth_back(RESPONSES_UNTIL_IDLE - 1) else { continue };
                 let mut earlier = history.sent_by(id).filter(|sent| sent.at <= *at);

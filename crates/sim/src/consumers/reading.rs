@@ -157,7 +157,7 @@ impl Reading {
         loop {
             match timeout(IDLE_TIMEOUT, queue.recv()).await {
                 Ok(Some(record)) if self.handle(&record).await => {
-                    _ = self.commit_after(&record.0, None).await
+                    self.commit_after(&record.0, None).await;
                 }
                 Ok(_) => return,
                 Err(_) if self.must_commit() && self.program.sim.phase() != Phase::Running => {
