@@ -3,7 +3,7 @@
 //! The inventions are what Kafka's producer lacks: growing batches, suspicion, the second connection, hedging, and moved records. Faults
 //! come at fixed times, so both runs have the same world. Luck still differs, so a difference must persist in most schedules of that world.
 
-use crate::checkers::shortfalls;
+use crate::checkers::{has_lost_nothing, shortfalls};
 use crate::run::{Options, Report, run_once};
 use crate::trace::TraceMode;
 
@@ -27,18 +27,20 @@ pub fn run(seed: u64, options: Options) -> Report {
     let mut without = with.clone();
     without.forced.turn_on("no-inventions");
     for (producer, shortfall) in shortfalls(&report.history) {
-        let falls_short = |options: &Options, schedule| {
-            shortfalls(&run_once(seed, Options { schedule, ..options.clone() }).history)
-                .contains_key(&producer)
+        let play =
+            |options: &Options, schedule| run_once(seed, Options { schedule, ..options.clone() }).history;
+        let falls_short = |schedule| shortfalls(&play(&with, schedule)).contains_key(&producer);
+        let is_perfect_without = |schedule| {
+            let history = play(&without, schedule);
+            has_lost_nothing(&history, producer) && !shortfalls(&history).contains_key(&producer)
         };
         report.visits.insert("no harm: a producer fell short".to_owned());
-        if falls_short(&without, with.schedule) {
+        if !is_perfect_without(with.schedule) {
             continue;
         }
         report.visits.insert("no harm: one schedule differed".to_owned());
         let others = (1..SCHEDULES).map(|step| with.schedule + step);
-        let harmless =
-            others.filter(|schedule| !falls_short(&with, *schedule) || falls_short(&without, *schedule));
+        let harmless = others.filter(|schedule| !falls_short(*schedule) || !is_perfect_without(*schedule));
         if harmless.take(SCHEDULES as usize / 2).count() < SCHEDULES as usize / 2 {
             report.violations.push(format!(
                 "harm: only without inventions does producer {producer} deliver all: {shortfall}"

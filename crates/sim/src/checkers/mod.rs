@@ -29,7 +29,7 @@ mod shortfall;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::shortfall::shortfalls;
+pub(crate) use self::shortfall::{has_lost_nothing, shortfalls};
 use crate::history::History;
 
 /// All errors in a history.

@@ -9,6 +9,15 @@ use super::order;
 use super::producers::{Conditions, Place, places};
 use crate::history::{Failure, History, Outcome, ProducerHistory};
 
+/// Whether each record that a producer has reported as sent is in the log.
+pub(crate) fn has_lost_nothing(history: &History, producer: u32) -> bool {
+    let committed: BTreeSet<_> = places(history).map(|place| place.record).collect();
+    let mut own = history.sent.iter().filter(|(id, _)| id.producer == producer);
+    own.all(|(id, sent)| {
+        committed.contains(id) || !matches!(sent.outcome, Some((_, Outcome::Acknowledged { .. })))
+    })
+}
+
 /// One example for each such producer.
 pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     let conditions = Conditions::of_all(history);
