@@ -7,7 +7,7 @@ use milena_core::network::Response;
 use milena_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse};
 use milena_protocol::{ApiKey, VersionRange};
 
-use crate::support::{Client, FakeCluster, Peer, Reach, Reply, config, ms, secs};
+use crate::support::{Client, FakeCluster, Peer, Reach, config, ms, secs};
 
 /// Brokers from 4.4 on check their identity in ApiVersions. Older ones do not.
 const NEW: VersionRange = VersionRange::new(0, 5);
@@ -59,20 +59,6 @@ fn connections_41_broker_of_another_cluster_gets_no_request() {
         assert_eq!(client.harness.peer.count(ApiKey::DescribeCluster), 0);
         assert_eq!(cluster_id(&client).as_deref(), Some("pretended"));
     }
-}
-
-/// The client takes the lost connection for a sign of a very old broker.
-#[test]
-fn connections_41_check_survives_a_reset_during_the_handshake() {
-    let mut client = Client::connected(two_brokers(NEW), &config(1));
-    let mut is_first = true;
-    client.harness.peer.script(ApiKey::ApiVersions, move |_, _| {
-        if std::mem::take(&mut is_first) { Reply::Disconnect } else { Reply::AsUsual }
-    });
-    client.harness.peer.requests.clear();
-    ask_broker_2(&mut client).expect("an answer");
-    let asked = client.harness.peer.asked(ApiKey::ApiVersions);
-    assert!(asked.iter().map(|request| request.version).eq([5, 0, 5]), "{asked:?}");
 }
 
 #[test]

@@ -263,17 +263,7 @@ impl HandshakeStep for NegotiateVersions {
             return Ok(self.ask(lower.map_or(0, |range| range.max)));
         }
         let response = ApiVersionsResponse::decode(&mut outcome.decoder(), outcome.version)?;
-        let knows_identity = ranges(&response).any(|(key, range)| {
-            key == ApiKey::ApiVersions as i16 && range.max >= FIRST_VERSION_WITH_IDENTITY
-        });
         match (code, &self.expected) {
-            // After a lost connection, the client has asked as if the broker were old. It can check its identity after all.
-            (ErrorCode::NONE, Some(BrokerIdentity { node: Some(_), .. }))
-                if knows_identity && self.first_version < FIRST_VERSION_WITH_IDENTITY =>
-            {
-                self.first_version = FIRST_VERSION_WITH_IDENTITY;
-                Ok(self.ask(self.first_version))
-            }
             (ErrorCode::NONE, _) => {
                 let features = response
                     .finalized_features
