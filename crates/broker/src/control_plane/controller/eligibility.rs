@@ -169,13 +169,17 @@ fn longest<'a>(
     let selected = || logs.iter().copied().filter(&is_selected);
     // A log that retention has emptied may have no epoch, and still be ahead.
     let committed = selected().map(|(_, log)| log.high_watermark).max()?;
-    selected().rev().max_by_key(|(_, log)| {
+    let best = selected().rev().max_by_key(|(_, log)| {
         let end = log.end_offset;
         let last_epoch = if log.start_offset == end && end > 0 { log.epochs.last() } else { None };
         let last_epoch = last_epoch.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
-        let is_proven = end > committed || log.high_watermark == committed;
-        (end >= committed, is_proven, last_epoch, end, log.size, log.start_offset)
-    })
+        (end >= committed, last_epoch, end, log.size, log.start_offset)
+    })?;
+    // A log that ends there too has nothing more, and its last records may have been replaced.
+    let is_emptied =
+        |(_, log): &ReportedLog<'a>| log.start_offset == committed && log.end_offset == committed;
+    let is_doubtful = best.1.end_offset == committed && best.1.high_watermark < committed;
+    Some(selected().find(is_emptied).filter(|_| is_doubtful).unwrap_or(best))
 }
 
 /// Whether `log` has the records of `base`, or has deleted them.
