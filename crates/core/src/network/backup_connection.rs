@@ -32,6 +32,9 @@ pub(super) fn slowest_transfer(bytes: usize) -> Duration {
 /// The client replaces a socket that does not connect within this time, because TCP repeats a lost SYN at growing intervals.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A racing connection that has moved bytes is kept for this time.
+pub(super) const PROGRESS_TIME: Duration = Duration::from_secs(3);
+
 /// The state of the backup connection.
 #[derive(Debug)]
 enum BackupState {
@@ -90,6 +93,13 @@ impl BackupConnection {
             BackupState::Open(channel) => BackupState::Racing(channel),
             other => other,
         };
+    }
+
+    /// Keeps a racing connection for at least this long.
+    pub(super) fn keep_until(&mut self, at: Instant) {
+        if matches!(self.state, BackupState::Racing(_)) {
+            self.retry_at = self.retry_at.max(at);
+        }
     }
 
     /// When the backup connection needs attention again. `repeat_at` is when to repeat the requests of the first connection.

@@ -160,6 +160,8 @@ impl NetworkClient {
             state.record_progress(now);
             self.clear_suspicion(node);
             self.drop_backup(node);
+        } else if let Some(backup) = &mut state.backup {
+            backup.keep_until(now + crate::network::backup_connection::PROGRESS_TIME);
         }
     }
 

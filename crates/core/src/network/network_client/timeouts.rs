@@ -208,6 +208,7 @@ impl NetworkClient {
     fn repeat_on_backup(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let silent_since = state.silent_since().unwrap_or(now);
+        let may_wait = state.oldest().map_or(Duration::ZERO, |oldest| oldest.may_wait);
         let (Some(silent), Some(backup)) = (&mut state.channel, &mut state.backup) else {
             return bug!("{node:?} lacks one of its two connections");
         };
@@ -240,7 +241,7 @@ impl NetworkClient {
         self.commands.extend(commands);
         silent.in_flight.mark_repeated();
         // The pause doubles with each copy, so a broker that is only slow gets few of them.
-        backup.begin_race(now + (now - silent_since));
+        backup.begin_race(now + may_wait + (now - silent_since));
         tracing::debug!(node = node.id, address = %state.address, "a connection does not respond: sending its requests on a second connection");
     }
 
