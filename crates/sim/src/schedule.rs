@@ -45,8 +45,11 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
             || (name.ends_with("/metadata.recovery.strategy") && value == "none")
     };
     let may_mislead = choices.contains_key("wire/swapped") || choices.contains_key("wire/moved");
-    // An injected UNSUPPORTED_VERSION makes a broker look too old for the check.
-    if may_mislead && (choices.iter().any(is_unchecked) || choices.contains_key("wire/any-errors")) {
+    // After UNSUPPORTED_VERSION or a reset in the handshake, a broker looks too old for the check.
+    let looks_old = ["wire/any-errors", "wire/lost-responses", "fault/broken-connections"];
+    if may_mislead
+        && (choices.iter().any(is_unchecked) || looks_old.iter().any(|name| choices.contains_key(*name)))
+    {
         let sim = Arc::clone(sim);
         tokio::spawn(async move {
             // Some connections are still being opened.

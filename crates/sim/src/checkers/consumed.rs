@@ -15,7 +15,9 @@ pub(super) fn check(history: &History) -> Vec<String> {
         let mut ids =
             history.archive.topic_ids(event.partition.0).filter(|id| topic_id.is_zero() || id == topic_id);
         let is_gone = |id, offset| {
-            let mut lost = history.archive.lost(id, event.partition.1).map(RecordBatch::header);
+            let log = history.archive.logs.get(&(id, event.partition.1));
+            let losses = log.into_iter().flat_map(|log| &log.losses).filter(|loss| loss.at <= event.at);
+            let mut lost = losses.flat_map(|loss| &loss.batches).map(RecordBatch::header);
             history.may_be_removed(id, event.partition.1, offset, event.at)
                 || lost.any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset))
         };

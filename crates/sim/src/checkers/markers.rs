@@ -71,16 +71,19 @@ impl Written {
         let Some(created) = history.leaders.iter().find(|leader| leader.topic_id == self.topic_id) else {
             return false;
         };
-        let is_new = history.archive.topic_ids(self.topic).next() != Some(self.topic_id);
-        let stray = history.transactions.attempts.iter().filter(|attempt| {
-            let is_soon_after = |at| (created.at..created.at + STRAY_TIME).contains(&at);
-            attempt.is_committed != Some(false) && attempt.commit_called_at.is_some_and(is_soon_after)
-        });
+        let mut deleted = written(history, &[self.topic]);
+        deleted.retain(|input| input.topic_id != self.topic_id && input.id.partition == self.id.partition);
+        let results = history.transactions.records.iter();
+        let of_deleted = results.filter(|record| deleted.iter().any(|input| Some(input.id) == record.input));
+        let stray =
+            of_deleted.map(|record| &history.transactions.attempts[record.attempt]).filter(|attempt| {
+                let is_soon_after = |at| (created.at..created.at + STRAY_TIME).contains(&at);
+                attempt.is_committed != Some(false) && attempt.commit_called_at.is_some_and(is_soon_after)
+            });
         let mut positions = stray.flat_map(|attempt| &attempt.positions);
-        is_new
-            && positions.any(|((topic, partition), offset)| {
-                (&**topic, *partition) == (self.topic, self.id.partition) && *offset > self.id.offset
-            })
+        positions.any(|((topic, partition), offset)| {
+            (&**topic, *partition) == (self.topic, self.id.partition) && *offset > self.id.offset
+        })
     }
 
     /// Whether the record is certain to be in its log at the end of the run.

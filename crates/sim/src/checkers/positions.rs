@@ -120,7 +120,7 @@ impl<'a> Track<'a> {
             Step::Commit(point, response) => return self.commit(point, response),
             Step::Confirmed { called, offset } => return self.check_confirmed(event, called..id, offset),
             Step::Closed { called } => return self.check_closed(event, called..id),
-            Step::Failed(kind, code, _) if !self.is_explained(kind, code) => {
+            Step::Failed(kind, code, _) if !self.is_explained(event, kind, code) => {
                 return Some("given up".to_owned());
             }
             _ => {}
@@ -202,15 +202,16 @@ impl<'a> Track<'a> {
         if self.evidence.allows(from.clone(), point, *since, self.is_recreated()) {
             return true;
         }
-        // A reset after a seek may take the commit back. That skips nothing.
-        let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
-        if self.ownership.has_jumped && self.evidence.has_lost_position() && from.iter().any(covers) {
-            return true;
-        }
         // A seek stores nothing, but a seek back takes back what was stored.
         let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
         let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated());
-        from.extend(resets.flat_map(|start| self.evidence.resolve(start, *since)));
+        let resets: Vec<_> = resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
+        // A reset after a seek may take the commit back. That skips nothing.
+        let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
+        if from.iter().any(covers) && resets.iter().any(|reset| self.evidence.leads_to(*reset, point)) {
+            return true;
+        }
+        from.extend(resets);
         let stored = from.iter().map(|from| from.offset).max().filter(|_| self.consumer.stores_offsets());
         let is_skipped = |target: &Point| {
             !self.consumer.stores_offsets()
@@ -262,7 +263,7 @@ impl<'a> Track<'a> {
     }
 
     /// Whether the world or the settings explain an error of a poll.
-    fn is_explained(&self, kind: ErrorKind, code: Option<ErrorCode>) -> bool {
+    fn is_explained(&self, event: &ConsumerEvent, kind: ErrorKind, code: Option<ErrorCode>) -> bool {
         let Self { history, consumer, .. } = self;
         let is_static = consumer.setting("group.instance.id").is_some();
         let is_expected = match (kind, code) {
@@ -277,8 +278,10 @@ impl<'a> Track<'a> {
             // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
             (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
                 // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
+                let first = history.consumers.events.iter().find(|first| first.consumer == event.consumer);
+                let started_at = first.map_or(event.at, |first| first.at);
                 let has_late_join = history.group.unanswered_joins.get(&consumer.machine) > Some(&0);
-                is_static && (has_late_join || history.has_moved(OFFSETS_TOPIC))
+                is_static && (has_late_join || history.has_moved(OFFSETS_TOPIC, started_at, event.at))
             }
             _ => false,
         };

@@ -165,6 +165,7 @@ impl<'a> Conditions<'a> {
                 on_the_wire(content.size) > promises.max_request_size.min(promises.buffer_memory)
             }
             (ErrorKind::RecordTooLarge, Some(_)) => on_the_wire(content.size) > self.topic.batch_bytes,
+            (_, Some(ErrorCode::INVALID_RECORD)) if !self.topic.needs_keys => false,
             // A batch has only one code, also if its records are invalid for different reasons.
             (_, Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP)) => {
                 let lacks_key = self.topic.needs_keys && !content.has_key;
@@ -278,7 +279,7 @@ fn check_promptness(
 ) -> Option<(&'static str, String)> {
     let ProducerHistory { promises, world, freezes, .. } = conditions.machine;
     // The second connection waits until the slowest link would have carried the requests (unhealthy_63).
-    let in_flight = conditions.machine.largest_request.saturating_mul(promises.max_in_flight);
+    let in_flight = conditions.machine.largest_request.saturating_mul(promises.max_in_flight.min(2));
     let transfer = Duration::from_secs((in_flight >> 12) as u64);
     let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)? + transfer;
     if world.is_slow

@@ -10,6 +10,9 @@ use crate::history::{History, Instance, ProgramError};
 /// A producer repeats its first InitProducerId only after this time (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 
+/// The default of transactional.id.expiration.ms.
+const ID_EXPIRATION: Duration = Duration::from_hours(7 * 24);
+
 /// The errors of a producer or a static member that was replaced.
 const FENCED: [ErrorCode; 5] = [
     ErrorCode::PRODUCER_FENCED,
@@ -43,7 +46,11 @@ fn is_explained(history: &History, instance: &Instance, ProgramError { at, error
         _ if history.injected_errors.iter().any(|(machine, ..)| *machine == instance.machine) => true,
         (ErrorKind::Unsupported, _) if history.transactions.rules.has_old_brokers => true,
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC) => true,
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID))
+            if history.has_moved(OFFSETS_TOPIC, instance.started_at, *at) =>
+        {
+            true
+        }
         (_, Some(code)) if error.is_fatal() && FENCED.contains(&code) => {
             may_be_fenced(history, instance, *at)
         }
@@ -73,9 +80,10 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
     // Below version 2, the coordinator fences a producer whose transaction has timed out.
     has_rival
         || has_late_copy
-        || (has_repeated && history.has_moved("__transaction_state"))
+        || (has_repeated && history.has_moved("__transaction_state", own.started_at, at))
         || !rules.has_v2
         || rules.has_old_brokers
         || rules.may_expire_ids
+        || history.cluster.clock_skew_max >= ID_EXPIRATION
         || history.has_lost_any()
 }

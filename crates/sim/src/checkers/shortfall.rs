@@ -30,7 +30,8 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     let has_order = |_: &_, place: &Place| is_compared(place.record.producer);
     // A broker that has forgotten the producer writes the copy on the second connection too (docs/produce.md).
     let is_once = |producer| {
-        let is_forgotten = |of: &Conditions<'_>| of.machine.promises.is_idempotent && !of.has_sequences();
+        let is_forgotten =
+            |of: &Conditions<'_>| of.machine.promises.is_idempotent && of.machine.world.expires_producers;
         is_compared(producer) && !conditions.get(&producer).is_some_and(is_forgotten)
     };
     let mut found = BTreeMap::from_iter(order::find(history, is_once, has_order));

@@ -160,8 +160,10 @@ impl ArchivedLog {
             let is_removed = || {
                 // A former leader may have compacted with records that the archive does not have yet.
                 let is_replaced = |record: &Record| {
-                    let mut later = stored.iter().flat_map(records_of);
+                    let unknown = stored.iter().filter(|batch| batch.header().base_offset >= self.end_offset);
+                    let mut later = unknown.flat_map(records_of);
                     self.compactable.is_some()
+                        && record.key.is_some()
                         && later.any(|later| later.offset > record.offset && later.key == record.key)
                 };
                 records_of(&batch).all(|record| {

@@ -74,10 +74,13 @@ impl History {
             || self.archive.logs.values().any(|log| log.topic == topic && !log.losses.is_empty())
     }
 
-    /// Whether a partition of a topic has changed its leader or its epoch.
+    /// Whether a partition of a topic has changed its leader or its epoch in this time.
     #[must_use]
-    pub fn has_moved(&self, topic: &str) -> bool {
-        let mut later = self.leaders.iter().filter(|leader| leader.leader_epoch > 0);
+    pub fn has_moved(&self, topic: &str, from: Duration, until: Duration) -> bool {
+        let mut later = self
+            .leaders
+            .iter()
+            .filter(|leader| leader.leader_epoch > 0 && (from..=until).contains(&leader.at));
         later.any(|leader| self.archive.topic_ids(topic).any(|id| id == leader.topic_id))
     }
 

@@ -171,8 +171,7 @@ impl TransactionPlan {
             starts_at_beginning: reset == Some("earliest"),
             has_v2: self.broker.get("transaction.version").is_none(),
             has_old_brokers: swarm.choices().contains_key("versions"),
-            may_expire_ids: self.broker.get("transactional.id.expiration.ms").is_some()
-                || swarm.choices().contains_key("fault/clock-jump"),
+            may_expire_ids: self.broker.get("transactional.id.expiration.ms").is_some(),
         }
     }
 

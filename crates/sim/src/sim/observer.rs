@@ -190,7 +190,10 @@ impl Change<'_> {
             }
         }
         // Otherwise the leader may count with other replicas than the controller, or bring back lost records.
-        if assigned.leader_epoch == self.view.leader_epoch && archived.losses.is_empty() {
+        let mut lost = archived.losses.iter().flat_map(|loss| &loss.batches);
+        if assigned.leader_epoch == self.view.leader_epoch
+            && lost.all(|batch| batch.header().next_offset() != offset)
+        {
             let copies = replicas.values().filter(|replica| replica.longest >= offset).count();
             let min_in_sync = usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
             let required = min_in_sync.min(assigned.original_replicas().len());
