@@ -292,12 +292,16 @@ fn check_promptness(
     }
     let healed_at = freezes.iter().map(|freeze| *freeze.end()).fold(history.healed_at, Duration::max);
     let mut own = places(history).filter(|place| place.record.producer == id && !place.is_lost);
+    // By partition: when the record before has arrived. A backlog of small requests takes its time.
+    let mut arrived = BTreeMap::new();
     own.find_map(|place| {
-        let due_at = history.sent.get(&place.record)?.queued?.at.max(healed_at) + allowed;
+        let queued_at = history.sent.get(&place.record)?.queued?.at;
         let committed = history.watermarks.iter().find(|watermark| {
             (watermark.topic_id, watermark.partition) == (place.topic_id, place.partition)
                 && watermark.offset > place.offset
         })?;
+        let before = arrived.insert(place.partition, committed.at).unwrap_or_default();
+        let due_at = queued_at.max(healed_at).max(before) + allowed;
         (committed.at > due_at).then(|| ("slow recovery", format!("{place:?} arrives at {:?}", committed.at)))
     })
 }

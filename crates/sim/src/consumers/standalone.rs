@@ -12,6 +12,7 @@ use super::program::{Program, public};
 use super::reading::{LoopEnd, Order, Reading, Source};
 use crate::history::{Release, Step};
 use crate::plan::{ReadStyle, TOPIC, secs};
+use crate::sim::Phase;
 
 /// Runs until it is stopped, cancelled, or a handler fails.
 pub(super) async fn run(
@@ -45,6 +46,8 @@ async fn read(reading: &Reading, consumer: &mut Consumer, orders: &mut Unbounded
             LoopEnd::Ordered(Order::Resubscribe) => {
                 assign(reading, consumer, |position| program.random_start(position));
             }
+            // Each one may wait for a deleted partition until its timeout.
+            LoopEnd::Ordered(Order::LookUp) if program.sim.phase() != Phase::Running => {}
             LoopEnd::Ordered(Order::LookUp) => {
                 let starts = program
                     .owned()

@@ -10,7 +10,7 @@ use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatch;
 use milena_storage::LogConfig;
 
-use super::{History, TOPIC};
+use super::{ArchivedLog, History, TOPIC};
 
 /// A replica's batches at the end of the run.
 #[derive(Debug, Clone)]
@@ -71,7 +71,7 @@ impl History {
     #[must_use]
     pub fn has_lost(&self, topic: &str) -> bool {
         !self.cluster.wipes.is_empty()
-            || self.archive.logs.values().any(|log| log.topic == topic && !log.losses.is_empty())
+            || self.archive.logs.values().any(|log| log.topic == topic && self.is_incomplete(log))
     }
 
     /// Whether a partition of a topic has changed its leader or its epoch in this time.
@@ -87,7 +87,15 @@ impl History {
     /// Whether any topic has lost committed records.
     #[must_use]
     pub fn has_lost_any(&self) -> bool {
-        !self.cluster.wipes.is_empty() || self.archive.logs.values().any(|log| !log.losses.is_empty())
+        !self.cluster.wipes.is_empty() || self.archive.logs.values().any(|log| self.is_incomplete(log))
+    }
+
+    /// A coordinator's log has no retention, so a later start shows that its first segment is lost.
+    fn is_incomplete(&self, log: &ArchivedLog) -> bool {
+        let mut movers = log.removals.iter().map(|removal| removal.broker);
+        !log.losses.is_empty()
+            || (log.topic.starts_with("__")
+                && movers.any(|broker| self.cluster.damaged_brokers.contains(&broker)))
     }
 
     /// The highest log start offset that a replica has had by this time.

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::records::{Draft, RecordSource};
 use super::session::{Handover, Session};
 use crate::chance::Chance;
+use crate::checkers::liveness::RECOVERY;
 use crate::history::RecordId;
 use crate::memory::Charged;
 use crate::plan::{SendStyle, TOPIC, ms, secs};
@@ -226,7 +227,10 @@ impl Writer {
             let draft = self.records.plain(i32::try_from(partition).ok());
             let Some(delivery) = self.send(&draft, false).await else { return Ok(false) };
             let from = ledger.sim.now();
-            let result = delivery.await;
+            // The partition may be one of a deleted topic.
+            let Ok(result) = timeout(ledger.plan.recovery_time().max(RECOVERY), delivery).await else {
+                return Ok(false);
+            };
             self.session.note_delivery(draft.id, &result, from);
             // The checkers decide whether the topic's settings explain a refusal.
             are_delivered &= result.as_ref().err().is_none_or(|error| {
