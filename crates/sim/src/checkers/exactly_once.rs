@@ -26,17 +26,22 @@ pub(super) fn check(history: &History) -> Vec<String> {
 fn check_attempts(history: &History, output: &[Written]) -> Vec<String> {
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
     let mut violations = Vec::new();
-    let mut committed = BTreeMap::new();
+    let mut committed = BTreeMap::<usize, &Written>::new();
     for written in output.iter().filter(|written| written.fate == Fate::Committed) {
         let Some((index, record)) = written.index.and_then(|index| Some((index, records.get(index)?))) else {
             violations.push(format!("invented: no program has sent {written:?}"));
             continue;
         };
+        // As in Kafka, a replica that joins after retention has removed a batch does not know its sequence numbers.
+        let is_kept = |first: &Written| {
+            first.id.offset >= history.log_start_offset(first.topic_id, first.id.partition, Duration::MAX)
+        };
         let kind = match record.outcome {
+            _ if committed.contains_key(&index) && !is_kept(committed[&index]) => continue,
             _ if committed.insert(index, written).is_some() => "written twice in a transaction",
             SendOutcome::Dropped => "written after its send was dropped",
             SendOutcome::Delivered(partition, offset)
-                if (partition, offset) != (written.id.partition, written.id.offset) =>
+                if (partition, offset) != (written.id.partition, written.id.offset) && is_kept(written) =>
             {
                 "delivered to another offset"
             }
