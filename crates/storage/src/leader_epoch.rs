@@ -82,7 +82,10 @@ impl LeaderEpochFileCache {
     pub(crate) fn assign_recovered(&mut self, epoch: i32, base_offset: i64, last_offset: i64) {
         if epoch >= 0 {
             self.entries.retain(|entry| entry.epoch <= epoch || entry.start_offset > last_offset);
+            // Recovery may not read the later segments, so their epochs must stay.
+            let later = self.entries.split_off(self.entries.partition_point(|entry| entry.epoch <= epoch));
             self.assign(epoch, base_offset);
+            self.entries.extend(later);
         }
     }
 
@@ -292,6 +295,13 @@ mod tests {
         assert_eq!(pairs(&cache), [(0, 0), (8, 40)], "the crash undid the truncation to 35");
         cache.assign_recovered(-1, 38, 38);
         assert_eq!(pairs(&cache), [(0, 0), (8, 40)], "a batch without an epoch is ignored");
+    }
+
+    #[test]
+    fn recovered_batch_below_the_log_start_keeps_later_epochs() {
+        let mut cache = cache(&[(4, 8), (6, 37)]);
+        cache.assign_recovered(3, 0, 7);
+        assert_eq!(pairs(&cache), [(3, 0), (4, 8), (6, 37)]);
     }
 
     #[test]
