@@ -66,6 +66,10 @@ def consume(bootstrap, topic, group):
     )
     over = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), over.set()), daemon=True).start()
+    # kafka-python 3.0 can join before it knows the partitions, and joins again when it does. If a poll times out during this second join,
+    # the consumer stays without partitions for ever.
+    while not consumer.partitions_for_topic(topic):
+        over.wait(0.1)
     while not over.is_set():
         for records in consumer.poll(timeout_ms=200).values():
             for record in records:
