@@ -409,13 +409,18 @@ fn open_segments(
 ) -> Result<OpenedSegments> {
     let mut opened = OpenedSegments { segments: Vec::new(), recovered: Vec::new(), first_gap: None };
     let interval = u64::try_from(options.config.index_interval_bytes).unwrap_or(0);
+    // Without its leader epochs, a follower cannot find where its log differs from the leader's. Each batch has its epoch.
+    let is_all_deleted = options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
+    let lacks_epochs = epochs.entries().is_empty() && !is_all_deleted;
     let mut bases = bases.into_iter().peekable();
     while let Some(base) = bases.next() {
         let segment = Arc::new(LogSegment::open(&**fs, dir, base, now_ms)?);
         let next_base = bases.peek().copied();
         let unflushed =
             !options.clean_shutdown && next_base.is_none_or(|next_base| next_base > options.recovery_point);
-        let recovered = unflushed || !check_and_load(&segment, options.clean_shutdown, interval)?;
+        let recovered = unflushed
+            || (lacks_epochs && segment.size() > 0)
+            || !check_and_load(&segment, options.clean_shutdown, interval)?;
         let (mut cut, mut expected, mut gap_before_last) = (0, base, None);
         if recovered {
             cut = segment.recover(interval, |batch| {

@@ -81,3 +81,15 @@ fn clean_close_writes_the_epochs_of_records_only() {
     let options = LogOptions { clean_shutdown: true, ..LogOptions::default() };
     assert_eq!(epochs(&open(&fs, options)), [(1, 0)]);
 }
+
+#[test]
+fn epochs_of_a_lost_file_are_read_from_the_log() {
+    let fs = disk();
+    let mut log = open(&fs, options(LogConfig::default()));
+    (0..3).for_each(|epoch| append_in(&mut log, epoch));
+    log.close().unwrap();
+    fs.remove_file(&log.dir().join("leader-epoch-checkpoint")).unwrap();
+    drop(log);
+    let options = LogOptions { clean_shutdown: true, ..LogOptions::default() };
+    assert_eq!(epochs(&open(&fs, options)), [(0, 0), (1, 1), (2, 2)]);
+}
