@@ -46,7 +46,7 @@ struct PoolState {
     /// The number of accounts that use memory.
     accounts_in_use: usize,
     /// The bytes that suspected accounts use.
-    suspiciontes: usize,
+    suspected_bytes: usize,
     spare: SpareBuffers,
     closed: bool,
 }
@@ -86,7 +86,7 @@ impl BufferPool {
             parked: VecDeque::new(),
             accounts: Vec::new(),
             accounts_in_use: 0,
-            suspiciontes: 0,
+            suspected_bytes: 0,
             spare: SpareBuffers::default(),
             closed: false,
         };
@@ -182,14 +182,14 @@ impl BufferPool {
         for account in suspected.keys() {
             state.account(*account);
         }
-        let mut suspiciontes = 0;
+        let mut suspected_bytes = 0;
         for (id, account) in (0..).zip(&mut state.accounts) {
             account.suspicion = suspected.get(&QueueId(id)).map(Arc::clone);
             if account.suspicion.is_some() {
-                suspiciontes += account.bytes;
+                suspected_bytes += account.bytes;
             }
         }
-        state.suspiciontes = suspiciontes;
+        state.suspected_bytes = suspected_bytes;
         self.grant_to_waiters(state);
     }
 
@@ -308,7 +308,7 @@ impl PoolState {
 
     /// Whether the share of the suspected accounts allows these bytes. If they use nothing, a record always fits, whatever its size.
     fn may_hold(&self, bytes: usize, account: QueueId, share: usize) -> bool {
-        !self.is_suspected(account) || self.suspiciontes == 0 || self.suspiciontes + bytes <= share
+        !self.is_suspected(account) || self.suspected_bytes == 0 || self.suspected_bytes + bytes <= share
     }
 
     fn charge(&mut self, bytes: usize, account: QueueId) {
@@ -318,7 +318,7 @@ impl PoolState {
         *held += bytes;
         self.accounts_in_use += usize::from(begins);
         if self.is_suspected(account) {
-            self.suspiciontes += bytes;
+            self.suspected_bytes += bytes;
         }
     }
 
@@ -332,7 +332,7 @@ impl PoolState {
         *held = held.saturating_sub(bytes);
         self.accounts_in_use -= usize::from(ends);
         if self.is_suspected(account) {
-            self.suspiciontes = self.suspiciontes.saturating_sub(bytes);
+            self.suspected_bytes = self.suspected_bytes.saturating_sub(bytes);
         }
     }
 
@@ -354,7 +354,7 @@ impl PoolState {
     fn next_waiter(&mut self, share: usize) -> Option<&Waiter> {
         if self.waiters.is_empty()
             && let Some(first) = self.parked.pop_front_if(|first| {
-                let may_hold = self.suspiciontes == 0 || self.suspiciontes + first.needed <= share;
+                let may_hold = self.suspected_bytes == 0 || self.suspected_bytes + first.needed <= share;
                 may_hold && self.free >= as_i64(first.needed)
             })
         {
