@@ -141,6 +141,15 @@ impl InFlightRequests {
         self.queue.iter_mut().for_each(|request| request.is_repeated = true);
     }
 
+    /// Takes what is needed to repeat these requests again from the connection that has carried them first.
+    pub(super) fn take_over(&mut self, first: Self) {
+        for InFlightRequest { purpose, repeatable, .. } in first.queue {
+            if let Some(copy) = self.queue.iter_mut().find(|copy| copy.purpose == purpose) {
+                copy.repeatable = repeatable;
+            }
+        }
+    }
+
     /// Whether all requests may be sent again on another connection. Never with acks=0: later records would overtake those that are
     /// still on their way (unhealthy_62).
     pub(super) fn are_repeatable(&self) -> bool {

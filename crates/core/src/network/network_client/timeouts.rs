@@ -256,14 +256,18 @@ impl NetworkClient {
     /// Replaces the silent connection by its backup connection, which has responded first. All its requests continue there.
     pub(super) fn backup_won(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        let Some(channel) = state.backup.take().and_then(BackupConnection::into_channel) else {
+        let Some(mut channel) = state.backup.take().and_then(BackupConnection::into_channel) else {
             return bug!("{node:?} has a response on a backup connection that is not open");
         };
-        let silent = state.channel.replace(channel);
+        let silent = state.channel.take().map(|silent| {
+            channel.in_flight.take_over(silent.in_flight);
+            silent.id
+        });
+        state.channel = Some(channel);
         state.take_up_handshake(now);
         tracing::info!(node = node.id, address = %state.address, "replaced a connection that did not respond");
         if let Some(silent) = silent {
-            self.drop_connection(silent.id);
+            self.drop_connection(silent);
         }
     }
 }
