@@ -147,7 +147,7 @@ impl<S> ClientEngine<S> {
         let Some(deadline) = self.handle.close_at() else { return };
         let is_done = (0..self.managers.len())
             .all(|place| self.call(place, now, |polled, turn| polled.manager.close(turn)) != Some(false));
-        if !is_done && now < deadline {
+        if (!is_done || self.client.network.may_lose_writes()) && now < deadline {
             return;
         }
         // The managers fail their remaining requests when they are dropped.

@@ -156,6 +156,11 @@ impl InFlightRequests {
         !self.has_unconfirmed_writes && self.queue.iter().all(|request| request.repeatable.is_some())
     }
 
+    /// Whether a close could destroy requests without a response: a response that meets a closed socket resets the connection.
+    pub(super) fn may_lose_writes(&self) -> bool {
+        self.has_unconfirmed_writes && !self.queue.is_empty()
+    }
+
     fn take_first(&mut self, is_it: impl Fn(&InFlightRequest) -> bool) -> Option<InFlightRequest> {
         self.queue.remove(self.queue.iter().position(is_it)?)
     }

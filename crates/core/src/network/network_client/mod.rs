@@ -572,6 +572,14 @@ impl NetworkClient {
         }
     }
 
+    /// Whether a connection that has carried batches with acks=0 still expects a response. A suspected broker does not count.
+    pub(crate) fn may_lose_writes(&self) -> bool {
+        let responsive = self.nodes.iter().filter(|(_, state)| state.suspected_since.is_none());
+        responsive
+            .filter_map(|(_, state)| state.channel.as_ref())
+            .any(|channel| channel.in_flight.may_lose_writes())
+    }
+
     /// Closes the connection to a node and fails its requests in flight.
     pub fn close(&mut self, node: impl Into<NodeLane>, reason: &str, now: Instant) {
         self.disconnect(node.into(), DisconnectCause::Dropped, reason, now);
