@@ -71,6 +71,7 @@ pub(crate) struct ProducerBatch {
     pub(crate) sequence: Option<Sequence>,
     /// How often it was sent.
     pub(crate) attempts: u32,
+    pub(crate) early_attempts: EarlyAttempts,
     /// The earliest time of the next attempt, unless there is a new leader.
     pub(crate) retry_at: Instant,
     /// The leader epoch of the last attempt.
@@ -87,6 +88,32 @@ pub(crate) struct ProducerBatch {
     pub(crate) left_behind: Vec<LeftBehind>,
     /// The last error.
     pub(crate) last_error: Option<Arc<str>>,
+}
+
+/// The attempts of a batch at a time when Kafka's producer would still wait for an earlier one. They do not use up `retries` (unhealthy_67).
+#[derive(Debug, Default)]
+pub(crate) struct EarlyAttempts {
+    /// When that wait would have ended.
+    until: Option<Instant>,
+    count: u32,
+}
+
+impl EarlyAttempts {
+    /// Notes that the batch was sent again without waiting for a response. Only the first time counts.
+    pub(crate) fn begin(&mut self, until: Instant) {
+        self.until.get_or_insert(until);
+    }
+
+    /// Notes an attempt that has failed.
+    pub(crate) fn note_failure(&mut self, now: Instant) {
+        if self.until.is_some_and(|until| now < until) {
+            self.count = self.count.saturating_add(1);
+        }
+    }
+
+    pub(crate) fn count(&self) -> u32 {
+        self.count
+    }
 }
 
 /// Invariant: the bytes of a sealed batch do not change, unless its sequence changes (field_19).
@@ -126,6 +153,7 @@ impl ProducerBatch {
             order,
             sequence: None,
             attempts: 0,
+            early_attempts: EarlyAttempts::default(),
             retry_at: Instant::ORIGIN,
             attempted_epoch: None,
             may_be_written: false,

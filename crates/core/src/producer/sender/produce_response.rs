@@ -183,6 +183,7 @@ impl Sender {
                 if response.is_repeated {
                     in_flight.batch.may_be_written = true;
                     in_flight.batch.completion().note_sent();
+                    in_flight.batch.early_attempts.begin(turn.now + self.settings.request_timeout);
                 }
                 let outcome = if partition.error_code.is_ok() {
                     PartitionOutcome::Written {
@@ -262,6 +263,17 @@ impl Sender {
             demand_refresh(&response, &mut turn.client.metadata);
             let in_doubt = batch.may_be_written;
             note_error(&mut batch, &response);
+            // The client has closed the connection of a broker that has left. Kafka's producer would still wait on it.
+            if matches!(response, PartitionOutcome::Unknown { .. })
+                && self.settings.retries > 0
+                && turn.client.metadata.cluster().node(node).is_none()
+            {
+                batch.early_attempts.begin(turn.now + self.settings.request_timeout);
+            }
+            // Without idempotence, each attempt with an unknown result may be another copy.
+            if batch.sequence.is_some() || matches!(response, PartitionOutcome::Error(_)) {
+                batch.early_attempts.note_failure(turn.now);
+            }
             if batch.is_complete() {
                 // It has expired while in flight. The following batches will show whether it is written.
                 partition.sequence.lost(&batch);
@@ -420,7 +432,7 @@ impl Sender {
     }
 
     fn may_retry(&self, batch: &ProducerBatch) -> bool {
-        batch.attempts <= self.settings.retries
+        batch.attempts.saturating_sub(batch.early_attempts.count()) <= self.settings.retries
     }
 
     fn apply_verdict(

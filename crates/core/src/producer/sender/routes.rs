@@ -105,7 +105,7 @@ impl Sender {
                 .nodes
                 .retain(|node, queue| !queue.partitions.is_empty() || cluster.node(*node).is_some());
             if changed {
-                self.take_back_moved(turn.state);
+                self.take_back_moved(turn.state, turn.now);
             }
         } else if self.routes.routed < self.active.len() {
             self.add_routes(metadata.cluster(), turn.state);
@@ -180,7 +180,7 @@ impl Sender {
     ///   have an unknown result until the new leader has responded.
     ///
     /// Without idempotence both brokers may write the batch, so this requires `milena.take.back.duplicates`.
-    fn take_back_moved(&mut self, state: &mut ProducerState) {
+    fn take_back_moved(&mut self, state: &mut ProducerState, now: Instant) {
         if !self.settings.resends_to_new_leader || state.settings.accepts_late_batches {
             return;
         }
@@ -200,6 +200,7 @@ impl Sender {
                 // A batch that has expired in flight has already failed. The following batches will show whether it is written.
                 if !batch.is_complete() {
                     batch.may_be_written = true;
+                    batch.early_attempts.begin(now + self.settings.request_timeout);
                     partition.requeue(batch);
                 }
             }
