@@ -17,6 +17,9 @@ const CONNECT_STAGGER: Duration = Duration::from_millis(5);
 /// The maximum of this delay, as in RFC 8305.
 const CONNECT_STAGGER_MAX: Duration = Duration::from_millis(250);
 
+/// A host that has not responded to the last attempt, nor to the current one for this time, is probably gone.
+const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
+
 /// How long requests for any broker avoid a distrusted one.
 const DISTRUST_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -113,6 +116,17 @@ impl NetworkClient {
         let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
         connected.any(|(node, state)| {
             node.lane == Lane::Main || state.in_flight() > 0 || now < state.last_used + self.request_timeout
+        })
+    }
+
+    /// Whether the last attempt has failed for each node, and no newer attempt is likely to succeed. Attempts to silent hosts overlap, so
+    /// such nodes may never wait for their backoffs at the same time.
+    pub(crate) fn have_all_failed(&self, now: Instant) -> bool {
+        self.nodes.mains().all(|(_, state)| {
+            let is_promising = state.state != ConnectionState::Disconnected
+                && (state.state != ConnectionState::Connecting
+                    || now < state.connecting_since + CONNECT_PATIENCE);
+            state.outage.recent_failure.is_some() && !is_promising
         })
     }
 
