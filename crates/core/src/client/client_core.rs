@@ -144,7 +144,7 @@ impl ClientCore {
         if let Target::Coordinator(key) = target
             && code.is_stale_coordinator()
         {
-            self.coordinators.forget(key);
+            self.coordinators.note_error(key, code);
         }
     }
 
@@ -222,6 +222,9 @@ impl ClientCore {
         self.poll_unsent(now);
         for node in self.coordinators.take_doubted_sources() {
             self.network.distrust(node, now);
+        }
+        for node in self.coordinators.take_refusers() {
+            self.network.note_refusal(node, now);
         }
         let wanted = self.coordinators.take_wanted();
         if wanted.is_empty() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use milena_collections::{SortedMap, SortedSet};
+use milena_protocol::ErrorCode;
 
 use crate::cluster::NodeId;
 use crate::network::RequestToken;
@@ -38,6 +39,8 @@ pub(super) struct Coordinators {
     any_wanted: bool,
     /// The brokers that have named a coordinator that does not work.
     doubted_sources: SortedSet<NodeId>,
+    /// The brokers that have returned NOT_COORDINATOR.
+    refusers: SortedSet<NodeId>,
 }
 
 impl Coordinators {
@@ -117,12 +120,23 @@ impl Coordinators {
         Some(key)
     }
 
-    /// Removes a coordinator that has returned NOT_COORDINATOR.
+    /// Removes a coordinator that does not work.
     pub(super) fn forget(&mut self, key: &CoordinatorKey) {
         if let Some(Lookup::Found { source, .. }) = self.lookups.get(key) {
             self.doubted_sources.extend(*source);
             self.lookups.remove(key);
         }
+    }
+
+    /// Removes a coordinator because of the error that it has returned.
+    pub(super) fn note_error(&mut self, key: &CoordinatorKey, code: ErrorCode) {
+        self.refusers.extend(self.known(key).filter(|_| code == ErrorCode::NOT_COORDINATOR));
+        self.forget(key);
+    }
+
+    /// Takes the brokers that have denied to be the coordinator.
+    pub(super) fn take_refusers(&mut self) -> SortedSet<NodeId> {
+        std::mem::take(&mut self.refusers)
     }
 
     /// Takes the brokers that the next lookups should avoid.

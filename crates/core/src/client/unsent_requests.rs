@@ -103,7 +103,7 @@ impl UnsentRequests {
         now: Instant,
     ) {
         match &submitted.target {
-            Target::Coordinator(key) if code.is_stale_coordinator() => coordinators.forget(key),
+            Target::Coordinator(key) if code.is_stale_coordinator() => coordinators.note_error(key, code),
             target if code.refreshes_metadata() => {
                 refresh_for(target, RefreshReason::Stale(code), metadata, now);
             }

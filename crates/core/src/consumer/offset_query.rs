@@ -205,6 +205,9 @@ impl OffsetQuery {
                         refused.push(with(QueryOutcome::Refused(Error::from_code(code))));
                     } else if code.is_invalid_metadata() {
                         client.metadata.request_update(RefreshReason::Stale(code));
+                        if let (ErrorCode::NOT_LEADER_OR_FOLLOWER, Some(node)) = (code, completion.node) {
+                            client.network.note_refusal(node.id, now);
+                        }
                     }
                     Error::from_code(code)
                 }

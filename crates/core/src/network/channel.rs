@@ -10,6 +10,9 @@ use super::{ConnectionId, OutboundRequest, RequestToken};
 use crate::engine::Command;
 use crate::time::Instant;
 
+/// From this version of ApiVersions on, a broker refuses a connection that is meant for another one (KIP-1242).
+const FIRST_VERSION_WITH_NODE_ID: i16 = 5;
+
 /// An open connection.
 #[derive(Debug)]
 pub(super) struct Channel {
@@ -18,11 +21,26 @@ pub(super) struct Channel {
     pub(super) in_flight: InFlightRequests,
     /// From this time on the connection takes no requests until it has logged in again.
     pub(super) renew_at: Instant,
+    /// Whether it may lead to another broker. Then it takes no more requests, and is closed after their responses.
+    pub(super) is_doubted: bool,
 }
 
 impl Channel {
     pub(super) fn new(id: ConnectionId, handshake: Handshake) -> Self {
-        Self { id, handshake, in_flight: InFlightRequests::default(), renew_at: Instant::FAR_FUTURE }
+        Self {
+            id,
+            handshake,
+            in_flight: InFlightRequests::default(),
+            renew_at: Instant::FAR_FUTURE,
+            is_doubted: false,
+        }
+    }
+
+    /// Marks the connection for its replacement, unless the broker has confirmed its id. With acks=0 it stays (unhealthy_62).
+    pub(super) fn doubt(&mut self, is_id_checked: bool) {
+        let is_confirmed =
+            is_id_checked && self.handshake.versions().asked_in() >= FIRST_VERSION_WITH_NODE_ID;
+        self.is_doubted = self.handshake.is_done() && !is_confirmed && !self.in_flight.has_unconfirmed_writes;
     }
 
     /// Adds a request to those in flight. Returns the command that writes it to the socket.

@@ -13,6 +13,7 @@ use super::backup_connection::{BackupConnection, OPEN_AFTER, REPEAT_AFTER, slowe
 use super::channel::{Channel, InFlightRequest};
 use super::connect_race::{ADDRESSES_MAX, ConnectRace, OtherClusters};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
+use super::refusals::Refusals;
 use super::suspicion::{FailedAttempt, Outage, ResponseTimes, elapsed};
 use super::{ConnectionId, Lane, LinkCapacity, NodeId, NodeLane};
 use crate::authentication::AuthenticationFailure;
@@ -92,6 +93,8 @@ pub(super) struct NodeConnection {
     pub(super) is_unlisted: bool,
     /// Until this time, requests for any broker prefer the other nodes.
     pub(super) distrusted_until: Instant,
+    /// Counted in the main lane, for all lanes.
+    pub(super) refusals: Refusals,
     pub(super) state: ConnectionState,
     /// Whether a DNS lookup has no response yet.
     pub(super) is_resolving: bool,
@@ -145,6 +148,7 @@ impl NodeConnection {
             other_clusters: OtherClusters::default(),
             is_unlisted: false,
             distrusted_until: Instant::ORIGIN,
+            refusals: Refusals::default(),
             state: ConnectionState::Disconnected,
             is_resolving: false,
             race: ConnectRace::default(),
@@ -190,7 +194,7 @@ impl NodeConnection {
         self.state == ConnectionState::Ready
             && now >= self.throttled_until
             && self.backup.is_none()
-            && self.channel.as_ref().is_some_and(|channel| now < channel.renew_at)
+            && self.channel.as_ref().is_some_and(|channel| now < channel.renew_at && !channel.is_doubted)
     }
 
     /// When to log in again. The requests in flight must end first.
@@ -198,6 +202,12 @@ impl NodeConnection {
         let idle =
             self.channel.as_ref().filter(|channel| channel.handshake.is_done() && self.in_flight() == 0);
         idle.map_or(Instant::FAR_FUTURE, |channel| channel.renew_at)
+    }
+
+    /// When to close a connection that may lead to another broker. The requests in flight must end first.
+    pub(super) fn replace_at(&self) -> Instant {
+        let is_due = self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| channel.is_doubted);
+        if is_due { self.last_used } else { Instant::FAR_FUTURE }
     }
 
     /// Whether the handshake waits for the SASL mechanism, and not for the broker.

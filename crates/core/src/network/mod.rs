@@ -12,6 +12,7 @@ mod link_capacity;
 mod network_client;
 mod node_api_versions;
 mod node_lane;
+mod refusals;
 mod request;
 mod suspicion;
 

@@ -109,6 +109,21 @@ impl NetworkClient {
         }
     }
 
+    /// Notes that a broker has denied to be the leader or the coordinator. If that goes on, the client connects again (metadata_69).
+    pub(crate) fn note_refusal(&mut self, node: NodeId, now: Instant) {
+        if !self.nodes.get_mut(node.into()).is_some_and(|state| state.refusals.note(now)) {
+            return;
+        }
+        // The end of a share session would release its records.
+        let lanes: Vec<_> =
+            self.nodes.lanes(node).map(|(node, _)| node).filter(|node| node.lane != Lane::Share).collect();
+        for lane in lanes {
+            if let Some(NodeConnection { channel: Some(channel), identity, .. }) = self.nodes.get_mut(lane) {
+                channel.doubt(identity.is_some());
+            }
+        }
+    }
+
     /// Whether a node is connected, even if it accepts no requests at the moment.
     ///
     /// A connection of another lane counts only while it is in use. No refresh would notice that its host has died meanwhile.

@@ -38,6 +38,9 @@ impl NetworkClient {
             } else if now >= state.next_deadline() {
                 let reason = "no response within the request timeout";
                 self.disconnect(node, DisconnectCause::RequestTimedOut, reason, now);
+            } else if now >= state.replace_at() {
+                tracing::info!(node = node.id, address = %state.address, "the broker keeps refusing what the metadata assigns to it: connecting again");
+                self.close(node, "it may lead to another broker", now);
             } else if now >= state.renew_at() {
                 self.renew_session(node, now);
             }
@@ -64,6 +67,7 @@ impl NetworkClient {
             state.setup_deadline,
             state.race.next_at(),
             state.next_deadline(),
+            state.replace_at(),
             state.renew_at(),
             idle,
             warn_at(state),

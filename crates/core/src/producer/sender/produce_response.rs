@@ -261,6 +261,10 @@ impl Sender {
             partition.acknowledge(&batch, base_offset, log_append_time, node, turn.now);
         } else {
             demand_refresh(&response, &mut turn.client.metadata);
+            if matches!(&response, PartitionOutcome::Error(response) if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            {
+                turn.client.network.note_refusal(node, turn.now);
+            }
             let in_doubt = batch.may_be_written;
             note_error(&mut batch, &response);
             // The client has closed the connection of a broker that has left. Kafka's producer would still wait on it.
