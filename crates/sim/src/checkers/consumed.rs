@@ -21,7 +21,16 @@ pub(super) fn check(history: &History) -> Vec<String> {
             history.may_be_removed(id, event.partition.1, offset, event.at)
                 || lost.any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset))
         };
-        if !ids.any(|id| offsets.clone().all(|offset| is_gone(id, offset))) {
+        let is_allowed = |id| {
+            if history.cluster.damaged_brokers.is_empty() {
+                return offsets.clone().all(|offset| is_gone(id, offset));
+            }
+            // No checksum covers a base offset. A changed one leaves a gap of offsets that no record has had.
+            let batches = history.archive.batches(id, event.partition.1).map(RecordBatch::header);
+            let used = batches.flat_map(|batch| batch.base_offset..batch.next_offset());
+            used.filter(|offset| offsets.contains(offset)).all(|offset| is_gone(id, offset))
+        };
+        if !ids.any(is_allowed) {
             violations.push(format!("skipped by a broker: {event:?}"));
         }
     }
