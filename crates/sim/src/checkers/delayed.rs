@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::history::{History, Leader, Watermark};
+use crate::history::{History, Leader, Step, Watermark};
+use crate::plan::TOPIC;
 
 /// The maximum time until a consumer gets the records below a high watermark.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -16,10 +17,12 @@ const SETTLING_TIME: Duration = Duration::from_secs(4);
 pub(super) fn check(history: &History) -> Vec<String> {
     // By consumer and partition: the offsets that were read, and when.
     let mut progress: BTreeMap<(u32, i32), Vec<(i64, Duration)>> = BTreeMap::new();
-    for read in history.read.iter().filter(|read| read.topic_id == history.topic_id) {
-        let progress = progress.entry((read.consumer, read.partition)).or_default();
-        if progress.last().is_none_or(|(offset, _)| *offset < read.offset) {
-            progress.push((read.offset, read.at));
+    for event in history.consumers.events.iter().filter(|event| event.partition.0 == TOPIC) {
+        let Step::Returned(point) = event.step else { continue };
+        let machine = history.consumers.consumers[event.consumer.0].machine;
+        let progress = progress.entry((machine, event.partition.1)).or_default();
+        if progress.last().is_none_or(|(offset, _)| *offset < point.offset) {
+            progress.push((point.offset, event.at));
         }
     }
     let mut violations = Vec::new();
