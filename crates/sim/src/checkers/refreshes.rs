@@ -62,7 +62,7 @@ fn find_useless_refreshes<'a>(machine: &'a ProducerHistory, history: &History) -
         })
     };
     let (mut refuser, mut known): (Option<i32>, &[i32]) = (None, &[]);
-    let mut useless: Vec<&Exchange> = Vec::new();
+    let (mut useless, mut known_at_first): (Vec<&Exchange>, &[i32]) = (Vec::new(), &[]);
     for exchange in machine.exchanges.iter().filter(|_| !machine.world.has_bad_connections) {
         match &exchange.kind {
             ExchangeKind::Refusal => refuser = Some(exchange.broker),
@@ -72,6 +72,7 @@ fn find_useless_refreshes<'a>(machine: &'a ProducerHistory, history: &History) -
                     |last: &&Exchange| last.broker == exchange.broker && exchange.at < last.at + CONNECT_TIME;
                 if !useless.last().is_some_and(is_same_streak) {
                     useless.clear();
+                    known_at_first = known;
                 }
                 if refuser.take() == Some(exchange.broker) {
                     useless.push(exchange);
@@ -81,7 +82,10 @@ fn find_useless_refreshes<'a>(machine: &'a ProducerHistory, history: &History) -
         if let [first, .., last] = useless[..]
             && useless.len() > USELESS_REFRESHES_MAX
             && last.at > first.at + CONNECT_TIME
-            && known.iter().any(|other| *other != first.broker && is_healthy(*other, first.at, exchange.at))
+            && known
+                .iter()
+                .filter(|other| known_at_first.contains(other))
+                .any(|other| *other != first.broker && is_healthy(*other, first.at, exchange.at))
         {
             return Some(exchange);
         }
