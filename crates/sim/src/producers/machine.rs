@@ -47,7 +47,7 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
 
 /// The maximum time from the end of the input until the program has ended.
 pub(crate) fn end_timeout(plan: &ProducerPlan) -> Duration {
-    program::proof_time(plan) + program::close_timeout(plan) * 3 + secs(30)
+    program::proof_time(plan) + program::close_timeout(plan) * 4 + secs(30)
 }
 
 fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {

@@ -61,7 +61,9 @@ pub(super) async fn run(ledger: Ledger) {
         let has_failed = session.is_over();
         session.end();
         if sim.phase() >= Phase::Draining {
-            proof_deadline.get_or_insert(sim.now() + proof_time(plan));
+            // As with Kafka's producer, records for a partition that the new topic lacks hold their memory until they expire.
+            let expiry = if sim.history().deleted.is_empty() { Duration::ZERO } else { close_timeout(plan) };
+            proof_deadline.get_or_insert(sim.now() + proof_time(plan) + expiry);
         }
         match proof_deadline.filter(|_| !has_failed) {
             Some(deadline) => prove_recovery(&ledger, prover, deadline).await,
