@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milena::ErrorKind;
+use milena::{ErrorCode, ErrorKind};
 
 use super::order;
 use super::producers::{Conditions, Place, places};
@@ -44,10 +44,28 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     };
     for (id, sent) in history.sent.iter().rev() {
         let is_short = match sent.outcome.as_ref().map(|(_, outcome)| outcome) {
-            Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::BufferFull => history
-                .producers
-                .get(&id.producer)
-                .is_some_and(|machine| !machine.promises.has_own_suspect_limit),
+            // Records for a broker with a fault get only a part of the buffer (docs/limits.md).
+            Some(Outcome::Failed(failure)) if failure.kind == ErrorKind::BufferFull => {
+                let is_limited = failure.text.contains("milena.suspect.memory.percent");
+                history.producers.get(&id.producer).is_some_and(|machine| {
+                    !(machine.promises.has_own_suspect_limit || is_limited && machine.world.has_faults)
+                })
+            }
+            // With few retries, every producer gives up that sends while a partition has no working leader. A slower one may miss that time.
+            Some(Outcome::Failed(failure))
+                if failure.code.is_some_and(lacks_leader)
+                    && history.producers.get(&id.producer).is_some_and(|machine| {
+                        machine.world.has_faults && machine.promises.retries < 100
+                    }) =>
+            {
+                false
+            }
+            // The record may be for a partition that the new topic lacks.
+            Some(Outcome::Failed(failure))
+                if failure.kind == ErrorKind::Timeout && !history.deleted.is_empty() =>
+            {
+                false
+            }
             Some(Outcome::Failed(failure)) if !failure.is_retriable && is_injected(id.producer, failure) => {
                 false
             }
@@ -67,4 +85,9 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
         }
     }
     found
+}
+
+fn lacks_leader(code: ErrorCode) -> bool {
+    code.is_invalid_metadata()
+        || matches!(code, ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 }
