@@ -4,6 +4,7 @@
 //! handled since it got the partition. The checker trusts the responses: other checkers compare them with the logs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use milena::ErrorKind;
 use milena::consumer::StartAt;
@@ -278,10 +279,9 @@ impl<'a> Track<'a> {
             // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
             (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
                 // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-                let first = history.consumers.events.iter().find(|first| first.consumer == event.consumer);
-                let started_at = first.map_or(event.at, |first| first.at);
+                // A former coordinator that is cut off may still have an earlier id.
                 let has_late_join = history.group.unanswered_joins.get(&consumer.machine) > Some(&0);
-                is_static && (has_late_join || history.has_moved(OFFSETS_TOPIC, started_at, event.at))
+                is_static && (has_late_join || history.has_moved(OFFSETS_TOPIC, Duration::ZERO, event.at))
             }
             _ => false,
         };

@@ -46,9 +46,7 @@ fn is_explained(history: &History, instance: &Instance, ProgramError { at, error
         _ if history.injected_errors.iter().any(|(machine, ..)| *machine == instance.machine) => true,
         (ErrorKind::Unsupported, _) if history.transactions.rules.has_old_brokers => true,
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-        (_, Some(ErrorCode::FENCED_INSTANCE_ID))
-            if history.has_moved(OFFSETS_TOPIC, instance.started_at, *at) =>
-        {
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, Duration::ZERO, *at) => {
             true
         }
         (_, Some(code)) if error.is_fatal() && FENCED.contains(&code) => {
