@@ -10,6 +10,9 @@ use crate::history::{History, Instance, ProgramError};
 /// A producer repeats its first InitProducerId only after this time (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 
+/// The default of transaction.timeout.ms.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// The default of transactional.id.expiration.ms.
 const ID_EXPIRATION: Duration = Duration::from_hours(7 * 24);
 
@@ -75,10 +78,13 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
         own.inits.iter().any(|init| !init.has_response && init.at + FIRST_INIT_PAUSE <= last_init);
     // As in Kafka, only the memory of a coordinator has the epoch before the last one.
     let has_repeated = matches!(own.raised_from[..], [.., before, last] if before == last);
+    // Without it, the coordinator cannot tell a transaction that has timed out from a replaced producer.
+    let may_have_timed_out = history.cluster.clock_skew_max >= TRANSACTION_TIMEOUT;
     // Below version 2, the coordinator fences a producer whose transaction has timed out.
     has_rival
         || has_late_copy
-        || (has_repeated && history.has_moved("__transaction_state", own.started_at, at))
+        || ((has_repeated || may_have_timed_out)
+            && history.has_moved("__transaction_state", own.started_at, at))
         || !rules.has_v2
         || rules.has_old_brokers
         || rules.may_expire_ids
