@@ -31,6 +31,9 @@ const CALM_WITHIN: Duration = Duration::from_secs(40);
 /// The maximum size of a batch.
 const MAX_INFLATED: usize = 1 << 24;
 
+/// How often a run waits for a moment at which all programs and all replicas are done.
+const END_ATTEMPTS: usize = 5;
+
 /// How to run a seed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Options {
@@ -166,11 +169,14 @@ impl Run {
                 .push(format!("a producer has not ended: {end_timeout:?} after its last record"));
         }
         self.wait_for_calm().await;
-        if sim.plan.transactions.is_some() {
-            // The input is complete only now, and the last results need their replicas too.
-            transactions::wait_for_end(&sim).await;
+        // The input is complete only now, and the last results need their replicas too. Meanwhile a program may begin a transaction.
+        for _ in (0..END_ATTEMPTS).filter(|_| sim.plan.transactions.is_some()) {
+            let has_ended = transactions::wait_for_end(&sim).await;
             share_worker::wait_for_end(&sim).await;
             self.wait_for_calm().await;
+            if !has_ended || transactions::has_ended(&sim) {
+                break;
+            }
         }
         collect(&sim);
         consumers::collect(&sim);

@@ -53,9 +53,14 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     }
 }
 
-/// Waits until the programs have done all their work, or should have done it.
-pub(crate) async fn wait_for_end(sim: &Sim) {
-    let Some(plan) = &sim.plan.transactions else { return };
+/// Whether the programs have done all their work.
+pub(crate) fn has_ended(sim: &Sim) -> bool {
+    exactly_once::unfinished(&sim.history()).is_empty()
+}
+
+/// Waits until the programs have done all their work. Returns false when they should have done it.
+pub(crate) async fn wait_for_end(sim: &Sim) -> bool {
+    let Some(plan) = &sim.plan.transactions else { return true };
     sim.history().transactions.rules = plan.rules(&sim.plan.swarm);
     let mut until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
     if sim.plan.partitions_max > sim.plan.partitions {
@@ -63,7 +68,10 @@ pub(crate) async fn wait_for_end(sim: &Sim) {
         until += METADATA_MAX_AGE;
     }
     let (mut pause, mut reads) = (secs(1), 0);
-    while Instant::now() < until && !exactly_once::unfinished(&sim.history()).is_empty() {
+    while Instant::now() < until {
+        if has_ended(sim) {
+            return true;
+        }
         sleep(pause).await;
         // Each check reads the whole history.
         pause = (pause * 5 / 4).min(PAUSE_MAX);
@@ -73,4 +81,5 @@ pub(crate) async fn wait_for_end(sim: &Sim) {
             until = until.max(Instant::now() + WORK_TIMEOUT);
         }
     }
+    false
 }
