@@ -60,6 +60,8 @@ pub struct CoordinatorPlan {
     pub protocols: Protocols,
     /// The assignor that all classic members support.
     pub assignor: &'static str,
+    /// Whether all members are static and cooperative, like the pods of a stateful application. They keep partitions the longest.
+    pub is_stateful: bool,
 }
 
 impl CoordinatorPlan {
@@ -70,13 +72,16 @@ impl CoordinatorPlan {
             settings.set(name, value);
         }
         settings.extend(swarm.settings("coordinator", BROKER_SETTINGS));
+        if swarm.has("stateful-members", 10) {
+            return Self { settings, protocols: Classic, assignor: "cooperative-sticky", is_stateful: true };
+        }
         let protocols = swarm.pick("protocols", &[Classic, Classic, Consumer, Consumer, Mixed]);
         let assignor = match swarm.pick("assignor", &[ASSIGNORS, &["cooperative-sticky"]].concat()) {
             // Like Kafka's, the coordinator does not convert a group whose assignor has user data.
             "sticky" if protocols == Mixed => "range",
             assignor => assignor,
         };
-        Self { settings, protocols, assignor }
+        Self { settings, protocols, assignor, is_stateful: false }
     }
 
     pub(crate) fn configure(&self, broker: &mut BrokerConfig) {
@@ -100,8 +105,13 @@ impl CoordinatorPlan {
             drawn.extend(swarm.settings(owner, table));
         }
         drawn.set("client.id", name);
-        if drawn.get("group.instance.id").is_some() {
+        if self.is_stateful || drawn.get("group.instance.id").is_some() {
             drawn.set("group.instance.id", name);
+        }
+        if self.is_stateful {
+            // The session outlasts a rebalance, so that a pod can start again without one.
+            drawn.set("session.timeout.ms", 10_000);
+            drawn.set("max.poll.interval.ms", 2_000);
         }
         match self.protocols {
             Protocols::Classic => drawn.remove("group.protocol"),
@@ -109,7 +119,9 @@ impl CoordinatorPlan {
             Protocols::Mixed => {}
         }
         let preferred = drawn.get("partition.assignment.strategy").filter(|preferred| {
-            *preferred != self.assignor && (*preferred != "sticky" || self.protocols == Protocols::Classic)
+            !self.is_stateful
+                && *preferred != self.assignor
+                && (*preferred != "sticky" || self.protocols == Protocols::Classic)
         });
         let assignors: Vec<_> = preferred.into_iter().chain([self.assignor]).collect();
         drawn.set("partition.assignment.strategy", assignors.join(","));

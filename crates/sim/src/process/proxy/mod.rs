@@ -54,6 +54,9 @@ const FAULTS: [(&str, Fault); 8] = [
     ("wire/lost-responses", Fault::LostResponse),
 ];
 
+/// Loses the JoinGroup requests of a process that has already been in the group.
+const LOST_JOINS: &str = "wire/lost-joins";
+
 fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
     FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.swarm.has(name, 8))
 }
@@ -82,11 +85,14 @@ pub(super) struct Proxy {
     /// The share of each API's requests that get each fault, in percent.
     shares: Mutex<BTreeMap<(&'static str, ApiKey), u64>>,
     passed: Mutex<PassedWork>,
+    /// Whether the process can miss a rebalance while its heartbeats arrive.
+    loses_joins: bool,
 }
 
 impl Proxy {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Arc<Self> {
         let swarm = &sim.plan.swarm;
+        let is_stateful = swarm.choices().contains_key("stateful-members");
         Arc::new(Self {
             sim: Arc::clone(sim),
             client,
@@ -96,6 +102,7 @@ impl Proxy {
             chance: Mutex::new(swarm.chance(&format!("wire/{client}/{:?}", sim.now()))),
             shares: Mutex::default(),
             passed: Mutex::default(),
+            loses_joins: sim.plan.has_faults && swarm.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
         })
     }
 
@@ -105,12 +112,19 @@ impl Proxy {
 
     /// Most APIs get no fault, so that the client gets far enough to use the other ones.
     fn fault_for(&self, api: ApiKey) -> Option<(&'static str, Fault)> {
+        if self.loses_joins && api == ApiKey::JoinGroup && self.is_active() && self.has_assignment() {
+            return self.chance.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));
+        }
         self.faults.iter().copied().find(|(name, _)| {
             let draw =
                 || self.sim.plan.swarm.chance(&format!("{name}/{api:?}")).pick(&[0, 0, 0, 0, 3, 10, 10, 40]);
             let share = *self.shares.lock().entry((name, api)).or_insert_with(draw);
             self.is_active() && self.chance.lock().percent(share)
         })
+    }
+
+    fn has_assignment(&self) -> bool {
+        self.sim.history().group.assigned.iter().any(|(.., client)| *client == self.client)
     }
 
     fn delay(&self) -> Duration {
@@ -162,7 +176,7 @@ impl ProxyConnection {
         if self.is_old && !self.proxy.is_active() {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        if self.proxy.faults.is_empty() && !self.is_old {
+        if self.proxy.faults.is_empty() && !self.proxy.loses_joins && !self.is_old {
             return Ok(frame);
         }
         let mut body = Decoder::new(frame.slice(4..));
