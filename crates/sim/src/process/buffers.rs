@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::ReadBuf;
@@ -19,6 +20,8 @@ pub(super) struct Buffers {
     is_closed: bool,
     /// How the other side has ended the connection.
     end: Option<Result<(), io::ErrorKind>>,
+    /// When it has done that, since the start of the run.
+    pub(super) ended_at: Option<Duration>,
     process: Option<Waker>,
     machine: Option<Waker>,
 }
@@ -88,8 +91,8 @@ impl Buffers {
         wake(&mut self.process);
     }
 
-    pub(super) fn end(&mut self, end: Result<(), io::ErrorKind>) {
-        self.end = Some(end);
+    pub(super) fn end(&mut self, end: Result<(), io::ErrorKind>, at: Duration) {
+        (self.end, self.ended_at) = (Some(end), Some(at));
         wake(&mut self.process);
     }
 }

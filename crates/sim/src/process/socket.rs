@@ -97,7 +97,7 @@ impl Sockets {
             end = self.carry_responses(&buffers, stream, &proxy) => end,
             () = self.addresses.wait_for_silence(broker) => return,
         };
-        buffers.lock().end(end.map_err(|error| error.kind()));
+        buffers.lock().end(end.map_err(|error| error.kind()), self.sim.now());
     }
 
     async fn carry_requests(
@@ -199,7 +199,8 @@ impl AsyncWrite for ClientSocket {
         let bytes = &bytes[..ready!(this.buffers.lock().poll_write(context, bytes))?];
         this.written.extend_from_slice(bytes);
         while let Some(frame) = split_frame(&mut this.written) {
-            this.sockets.witness.lock().send(this.id, &frame);
+            let closed_at = this.buffers.lock().ended_at;
+            this.sockets.witness.lock().send(this.id, &frame, closed_at);
         }
         Poll::Ready(Ok(bytes.len()))
     }

@@ -10,6 +10,7 @@ mod produced;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
@@ -61,8 +62,8 @@ impl Witness {
         self.brokers.insert(connection, broker);
     }
 
-    /// Handles a frame that the client sends, with its length prefix.
-    pub(crate) fn send(&mut self, connection: ConnectionId, frame: &Bytes) {
+    /// Handles a frame that the client sends, with its length prefix. `closed_at` is when the broker's close has arrived.
+    pub(crate) fn send(&mut self, connection: ConnectionId, frame: &Bytes, closed_at: Option<Duration>) {
         let mut decoder = Decoder::new(frame.slice(4..));
         let Ok(head) = decode_request_head(&mut decoder) else { return };
         let version = head.api_version;
@@ -72,12 +73,12 @@ impl Witness {
                 if request.transactional_id.is_some() {
                     let _no_fault_waits = self.sim.requests.send((ApiKey::Produce, self.broker(connection)));
                 }
-                Asked::Produce(produced::note_request(
-                    self.client,
-                    &request,
-                    frame.len() - 4,
-                    &mut self.sim.history(),
-                ))
+                let history = &mut self.sim.history();
+                let carried = produced::note_request(self.client, &request, frame.len() - 4, history);
+                if let Some(closed_at) = closed_at {
+                    produced::check_closed_connection(&carried, closed_at, history);
+                }
+                Asked::Produce(carried)
             }),
             Some(ApiKey::Metadata) if self.sim.history().producers.contains_key(&self.client) => {
                 let request = MetadataRequest::decode(&mut decoder, version).unwrap_or_default();

@@ -11,6 +11,9 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::MAX_INFLATED;
 use crate::history::{Content, Exchange, ExchangeKind, History, RecordId};
 
+/// After a shorter pause, the client does not read its sockets first.
+const NOTICE_TIME: Duration = Duration::from_millis(200);
+
 /// The records of a partition in a request.
 pub(super) struct Carried {
     partition: i32,
@@ -47,6 +50,15 @@ pub(super) fn note_request(
     machine.largest_batch = machine.largest_batch.max(largest_batch);
     machine.largest_request = machine.largest_request.max(if count > 1 { size } else { 0 });
     carried
+}
+
+/// A process that was frozen must read its sockets before it sends new records (unhealthy_64).
+pub(super) fn check_closed_connection(carried: &[Carried], closed_at: Duration, history: &mut History) {
+    let queued_at = |id| Some(history.sent.get(id)?.queued?.at);
+    let mut records = carried.iter().flat_map(|one| &one.records);
+    if let Some(id) = records.find(|id| queued_at(id).is_some_and(|at| at > closed_at + NOTICE_TIME)) {
+        history.broken.push(format!("sent on a closed connection: {id:?}, closed at {closed_at:?}"));
+    }
 }
 
 /// Compares a record with what the program has sent. The producer copies records when it cuts, splits or moves batches.
