@@ -17,6 +17,8 @@ pub(super) struct ResponseTrust {
     pub(super) doubts: Doubts,
     /// The version of the view after the last response of each broker.
     heard_at: SortedMap<NodeId, u64>,
+    /// The node that has sent the first usable response.
+    pub(super) first_source: Option<NodeId>,
     /// A broker that may lag behind, until the updater has passed it to the network client.
     pub(super) distrusted: Option<NodeId>,
 }
@@ -24,6 +26,7 @@ pub(super) struct ResponseTrust {
 impl ResponseTrust {
     /// Records that the response for this version came from `node`.
     pub(super) fn note_response(&mut self, node: NodeId, cluster: &Cluster, version: u64) {
+        self.first_source.get_or_insert(node);
         self.heard_at.retain(|node, _| cluster.node(*node).is_some());
         // The broker of a bootstrap address is unknown.
         if node >= 0 {

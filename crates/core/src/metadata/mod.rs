@@ -402,6 +402,11 @@ impl Metadata {
         self.trust.note_response(node, &self.view.cluster, self.view.version);
     }
 
+    /// The node whose response has shown the client its cluster.
+    pub(crate) fn first_source(&self) -> Option<NodeId> {
+        self.trust.first_source
+    }
+
     /// Whether a broker other than `node` has responded since this version.
     pub(crate) fn has_response_from_another(&self, node: NodeId, version: u64) -> bool {
         self.trust.has_heard_another(node, version)

@@ -11,7 +11,7 @@ use super::producer_batch::ProducerIdentity;
 use super::producer_state::ProducerState;
 use crate::client::{Completion, RequestManager, Target, Turn, UnsentRequest};
 use crate::metadata::MetadataChange;
-use crate::network::{RequestFailure, RequestToken};
+use crate::network::{ConnectionState, NodeId, NodeStateChange, RequestFailure, RequestToken};
 use crate::time::Instant;
 
 /// If a broker does not respond within this time, the client asks another one too, so that a silent broker does not delay the first record
@@ -25,6 +25,28 @@ pub(crate) struct IdempotenceManager {
     request: Option<RequestToken>,
     /// The cluster that the producer id is from.
     cluster_id: Option<Arc<str>>,
+    /// Whether the request was submitted before the first metadata. Then no handshake checks the cluster of a bootstrap address.
+    is_early: bool,
+    /// The bootstrap address that has returned the producer id, until its cluster is known.
+    unconfirmed_source: Option<NodeId>,
+}
+
+impl IdempotenceManager {
+    /// Keeps an early producer id only if the first metadata comes on the same connection. Another cluster gives the same id to another
+    /// producer, and its leaders would acknowledge our batches as duplicates without writing them (metadata_70).
+    fn confirm_source(&mut self, turn: &mut Turn<'_, ProducerState>) {
+        let Some(source) = self.unconfirmed_source else { return };
+        let is_same_cluster = match turn.client.metadata.first_source() {
+            Some(first) => first == source,
+            None if turn.client.network.state(source) == ConnectionState::Ready => return,
+            None => false,
+        };
+        self.unconfirmed_source = None;
+        if !is_same_cluster {
+            turn.state.clear_identity();
+            turn.poll_again = true;
+        }
+    }
 }
 
 impl RequestManager<ProducerState> for IdempotenceManager {
@@ -45,6 +67,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                 hedge_after: Some(ASK_ANOTHER_AFTER),
                 ..UnsentRequest::new(request, Instant::FAR_FUTURE)
             };
+            self.is_early = turn.client.metadata.first_source().is_none();
             self.request = Some(turn.client.submit(Target::Any, request, turn.now));
         }
         Instant::FAR_FUTURE
@@ -52,10 +75,15 @@ impl RequestManager<ProducerState> for IdempotenceManager {
 
     /// Requests a new producer id in a new cluster, which gives the old one to another producer (metadata_62).
     fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut Turn<'_, ProducerState>) {
+        self.confirm_source(turn);
         let Some(id) = turn.client.metadata.cluster().expected_id() else { return };
         if self.cluster_id.replace(Arc::clone(id)).is_some_and(|former| former != *id) {
             turn.state.clear_identity();
         }
+    }
+
+    fn handle_node(&mut self, _: &NodeStateChange, turn: &mut Turn<'_, ProducerState>) {
+        self.confirm_source(turn);
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ProducerState>) {
@@ -71,6 +99,9 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                 self.request = None;
                 let (id, epoch) = (response.producer_id, response.producer_epoch);
                 turn.state.set_identity(ProducerIdentity { id, epoch });
+                self.unconfirmed_source =
+                    completion.node.map(|node| node.id).filter(|id| self.is_early && *id < 0);
+                self.confirm_source(turn);
             }
             code if code.is_retriable() => turn.client.retry(completion, code, turn.now),
             // The right may be granted later, so only the queued records fail (idempotence_35).
