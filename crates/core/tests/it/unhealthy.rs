@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::config::ProducerConfig;
+use milena_core::config::{Acks, ProducerConfig};
+use milena_core::engine::Engine as _;
 use milena_core::metadata::RefreshReason;
 use milena_core::producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceError, Reservation};
 use milena_core::record::Record;
@@ -620,6 +621,44 @@ fn unhealthy_40_silent_second_connection_is_replaced_too() {
     assert!(test.outcome(sent).is_ok());
     assert!(test.harness.now - sent_at < ms(6_100), "{}", test.transcript(2));
     assert_eq!(test.values(2), ["a"]);
+}
+
+#[test]
+fn unhealthy_68_second_connection_that_has_won_is_replaced() {
+    let mut test = three(config());
+    test.harness.peer.forget_connections_of(3);
+    test.fault(Fault::Slow(ms(1)));
+    test.fault(Fault::WriteAndSwallow);
+    let sent_at = test.harness.now;
+    let sent: Vec<Delivery> = ["a", "b"].map(|value| test.send_now(2, value)).into();
+    assert!(test.outcomes(sent).iter().all(Result::is_ok));
+    assert!(test.harness.now - sent_at < secs(20), "{}", test.transcript(2));
+    assert_eq!(test.values(2), ["a", "b"]);
+}
+
+/// The first copy waits for a follower. The leader refuses the other copies until that follower is back.
+#[test]
+fn unhealthy_67_early_attempts_do_not_use_up_retries() {
+    for (refusals, is_delivered) in [(10, true), (1_000, false)] {
+        let mut test = three(ProducerConfig { retries: 1, ..config() });
+        let (sent_at, sent) = (test.harness.now, send_unanswered(&mut test, "a"));
+        (0..refusals).for_each(|_| test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS)));
+        assert_eq!(test.outcome(sent).is_ok(), is_delivered, "{}", test.transcript(2));
+        assert!(test.harness.now - sent_at < secs(40), "then `retries` counts again");
+    }
+}
+
+#[test]
+fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
+    let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+    test.harness.peer.script(ApiKey::Metadata, |_, _| Reply::After(ms(100), Box::new(Reply::AsUsual)));
+    test.harness.advance(secs(1));
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
+    assert!(test.outcome(sent).is_ok());
+    test.shared.begin_close(asked_at + secs(10));
+    test.harness.run_until(secs(1), |harness| harness.engine.is_closed());
+    assert!(test.harness.now - asked_at >= ms(100));
 }
 
 #[test]

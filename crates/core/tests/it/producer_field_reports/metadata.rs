@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use milena_core::config::ProducerConfig;
 use milena_core::metadata::RefreshReason;
-use milena_protocol::messages::MetadataRequest;
-use milena_protocol::{ApiKey, ErrorCode};
+use milena_protocol::messages::{MetadataRequest, MetadataResponse};
+use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 
 use crate::support::producer::{Fault, Test, config};
 use crate::support::{FakeCluster, Peer, Reach, Reply, ms, secs};
@@ -137,6 +137,58 @@ fn metadata_62_wiped_cluster_is_used_with_a_new_producer_id() {
     test.outcome(delivery).expect("the new cluster works");
     assert_eq!(test.values(0), ["a"]);
     assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 2);
+}
+
+/// The cluster is replaced between the producer id and the first metadata.
+#[test]
+fn metadata_70_producer_id_of_an_unknown_cluster_is_not_used() {
+    let mut test = Test::new(config(), 1, &[1]);
+    test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
+        let brokers_have_registered = cluster.id.as_deref() == Some("new");
+        if brokers_have_registered { Reply::AsUsual } else { request.respond(&MetadataResponse::default()) }
+    });
+    test.harness.advance(secs(1));
+    assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 1);
+    test.harness.peer.cluster.id = Some("new".to_owned());
+    test.harness.disconnect(1, "removed");
+    test.topic();
+    let delivery = test.send(0, "a");
+    test.outcome(delivery).expect("the new cluster works");
+    assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 2);
+}
+
+#[test]
+fn metadata_68_silent_hosts_cause_a_rebootstrap() {
+    for seed in 0..10 {
+        let mut config = config();
+        config.client.bootstrap = vec![("all".to_owned(), 9092)];
+        let mut test = Test::seeded(config, 3, &[1, 2, 3], seed);
+        test.harness.peer.dns.insert("all".to_owned(), Ok(vec![Peer::address(1).ip()]));
+        test.warm_up(3);
+        set_reach(&mut test, &[1, 2, 3], Reach::BlackHole);
+        let _deliveries = [0, 1, 2].map(|partition| test.send(partition, "a"));
+        test.harness.run_until(secs(20), |harness| harness.engine.metadata().cluster().is_bootstrap());
+    }
+}
+
+#[test]
+fn metadata_69_connection_that_keeps_refusing_is_replaced() {
+    for (newest, is_replaced) in [(4, true), (5, false)] {
+        let mut test = Test::new(config(), 1, &[1]);
+        test.harness.peer.broker(1).api_versions = VersionRange::new(0, newest);
+        test.warm_up(1);
+        test.harness.advance(secs(1));
+        let (wrong, logs) = (test.harness.peer.connections_of(1), Rc::clone(&test.logs));
+        test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
+            if wrong.contains(&request.connection) {
+                logs.borrow_mut().faults.push_back(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+            }
+            logs.borrow_mut().serve(request, cluster)
+        });
+        let _delivery = test.send(0, "a");
+        test.harness.advance(secs(8));
+        assert_eq!(test.values(0) == ["a"], is_replaced, "{}", test.transcript(0));
+    }
 }
 
 #[test]
