@@ -90,10 +90,12 @@ impl History {
         !self.cluster.wipes.is_empty() || self.archive.logs.values().any(|log| self.is_incomplete(log))
     }
 
-    /// A coordinator's log has no retention, so a later start shows that its first segment is lost.
+    /// A coordinator's log has no retention, so a later start shows that its first segment is lost. A gap shows a changed base offset.
     fn is_incomplete(&self, log: &ArchivedLog) -> bool {
         let mut movers = log.removals.iter().map(|removal| removal.broker);
+        let is_gap = |pair: &[RecordBatch]| pair[0].header().next_offset() < pair[1].header().base_offset;
         !log.losses.is_empty()
+            || (!self.cluster.damaged_brokers.is_empty() && log.batches.windows(2).any(is_gap))
             || (log.topic.starts_with("__")
                 && movers.any(|broker| self.cluster.damaged_brokers.contains(&broker)))
     }
