@@ -229,6 +229,8 @@ struct PartitionFetchState {
     delayed_until: Duration,
     /// From the last response. A log that ends before it is not in sync.
     leader_high_watermark: i64,
+    /// Whether this leader has confirmed that the log does not differ from its own.
+    is_confirmed: bool,
     /// Failures since the last successful fetch.
     failures: u32,
     /// The partition as last sent to the leader; `None` if it is not in the session.
@@ -288,6 +290,7 @@ impl ReplicaFetcher {
             phase: FetchPhase::Fetching,
             delayed_until: Duration::ZERO,
             leader_high_watermark: 0,
+            is_confirmed: false,
             failures: 0,
             in_session: None,
         };
@@ -645,7 +648,8 @@ impl PartitionFetchState {
         logs: &mut impl FollowerLogs,
     ) -> Result<bool, ErrorCode> {
         // The log has changed since the request, so the response is outdated.
-        if logs.log_end(&self.followed)?.end_offset != requested_offset {
+        let end = logs.log_end(&self.followed)?;
+        if end.end_offset != requested_offset {
             return Ok(false);
         }
         match data.error_code {
@@ -653,6 +657,15 @@ impl PartitionFetchState {
                 logs.truncate(&self.followed, &data.diverging_epoch)?;
             }
             ErrorCode::NONE => {
+                // A leader that starts where this log ends has no record and no epoch to compare. Uncommitted records that it has
+                // replaced would stay in the producer state, and be visible again if a crash loses the new log start offset.
+                let is_uncompared = !self.is_confirmed
+                    && data.log_start_offset == requested_offset
+                    && end.last_epoch != Some(self.followed.leader_epoch);
+                if is_uncompared && end.high_watermark.max(end.start_offset) < requested_offset {
+                    logs.truncate_fully_and_start_at(&self.followed, requested_offset)?;
+                }
+                self.is_confirmed = true;
                 self.leader_high_watermark = data.high_watermark;
                 let append = FollowerAppend {
                     records: data.records.unwrap_or_default(),

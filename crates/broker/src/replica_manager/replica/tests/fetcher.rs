@@ -205,6 +205,20 @@ fn failed_partition_backs_off_alone() {
 }
 
 #[test]
+fn replication_28_records_that_the_leader_cannot_compare_go() {
+    for (is_confirmed, high_watermark, restarts) in [(false, 8, true), (true, 8, false), (false, 10, false)] {
+        let (mut fetcher, mut logs) = following(1);
+        logs.ends.get_mut(&name(0)).unwrap().high_watermark = high_watermark;
+        for log_start_offset in is_confirmed.then_some(0).into_iter().chain([10]) {
+            fetch(&mut fetcher, &mut logs, Duration::ZERO);
+            let response = respond(vec![PartitionData { log_start_offset, ..data(0, b"") }]);
+            fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
+        }
+        assert_eq!(logs.done.iter().any(|done| done.ends_with("restart at 10")), restarts, "{:?}", logs.done);
+    }
+}
+
+#[test]
 fn follower_behind_the_leaders_start_restarts_there() {
     let (mut fetcher, mut logs) = following(1);
     fetch(&mut fetcher, &mut logs, Duration::ZERO);
