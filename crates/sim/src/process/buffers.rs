@@ -22,6 +22,8 @@ pub(super) struct Buffers {
     end: Option<Result<(), io::ErrorKind>>,
     /// When it has done that, since the start of the run.
     pub(super) ended_at: Option<Duration>,
+    /// The number of reads that find nothing, because the runtime has not yet asked the operating system for events.
+    pub(super) late_reads: u64,
     process: Option<Waker>,
     machine: Option<Waker>,
 }
@@ -33,6 +35,11 @@ impl Buffers {
         context: &Context<'_>,
         target: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.late_reads > 0 {
+            self.late_reads -= 1;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         if self.unread.is_empty() {
             self.process = Some(context.waker().clone());
             return self.end.map_or(Poll::Pending, |end| Poll::Ready(end.map_err(io::Error::from)));

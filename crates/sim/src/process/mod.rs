@@ -31,6 +31,8 @@ use crate::sim::{Phase, Sim, client_clock_ms};
 
 /// The maximum number of turns of a process at the same virtual time. More mean that it is in an endless loop.
 const MAX_TURNS_PER_INSTANT: u32 = 100_000;
+/// The maximum number of turns after a freeze until a task sees what has happened to its socket.
+const MAX_LATE_READS: u64 = 2;
 /// The maximum duration of a DNS lookup, and of work on a blocking thread.
 const MAX_DELAY: Duration = Duration::from_millis(5);
 
@@ -126,6 +128,7 @@ impl Process {
             note!(self.0.sim.trace, "c{} goes on", self.0.id);
             let lasted = self.0.sim.now() - state.frozen_since;
             state.frozen_for += lasted;
+            self.0.sockets.delay_reads(state.chance.below(MAX_LATE_READS + 1));
             // A scheduler continues them in any order.
             while !state.frozen_tasks.is_empty() {
                 let count = state.frozen_tasks.len();

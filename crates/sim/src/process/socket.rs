@@ -82,6 +82,13 @@ impl Sockets {
         }))
     }
 
+    /// Lets the tasks that run after a freeze see the events of the sockets only after some turns.
+    pub(super) fn delay_reads(&self, turns: u64) {
+        for buffers in self.opened.lock().iter().filter_map(Weak::upgrade) {
+            buffers.lock().late_reads = turns;
+        }
+    }
+
     pub(super) fn close_all(&self) {
         for buffers in self.opened.lock().iter().filter_map(Weak::upgrade) {
             buffers.lock().close();
