@@ -28,6 +28,8 @@ pub(super) struct SubscribedTopics {
     /// When to mark the topics as used. The metadata drops topics that were not used for metadata.max.idle.ms.
     touch_at: Instant,
     missing: MissingTopics,
+    /// The missing topics for which the application has got an error.
+    reported_missing: SortedSet<Arc<str>>,
     /// The topics whose refusal the application knows.
     refused: SortedSet<Arc<str>>,
 }
@@ -43,6 +45,7 @@ impl SubscribedTopics {
             selected_in: 0,
             touch_at: Instant::ORIGIN,
             missing: MissingTopics::default(),
+            reported_missing: SortedSet::new(),
             refused: SortedSet::new(),
         }
     }
@@ -102,6 +105,7 @@ impl SubscribedTopics {
         }
         (self.selection, self.resolved_for, self.touch_at) = (selection, None, Instant::ORIGIN);
         self.missing = MissingTopics::default();
+        self.reported_missing.clear();
     }
 
     fn resolve(&self, metadata: &Metadata) -> Option<SortedSet<Arc<str>>> {
@@ -136,8 +140,14 @@ impl SubscribedTopics {
         // Ask again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
         self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
+        // A poll returns errors first, so an error for each refresh could keep the records of the other topics from the application.
+        self.reported_missing.retain(|topic| {
+            self.names.contains(topic) && metadata.missing_topic_answered_at(topic).is_some()
+        });
         for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata) {
-            self.channel.fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            if self.reported_missing.insert(Arc::clone(&topic)) {
+                self.channel.fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            }
         }
         reported != self.refused
     }

@@ -205,7 +205,12 @@ fn consumer_74_denied_group_is_named_and_recovers() {
 fn missing_topic_is_reported_and_read_when_it_is_created() {
     let mut world = World::of_one(1, &[("milena.missing.topic.timeout.ms", "5000")]);
     world.members[0].subscribe(&["later"]);
-    world.run(secs(8));
+    world.run(secs(20));
+    assert_eq!(
+        world.members[0].errors.len(),
+        1,
+        "more errors could keep the records of other topics waiting"
+    );
     assert!(world.members[0].errors[0].to_string().contains("`later`: UNKNOWN_TOPIC_OR_PARTITION"));
     world.peer().cluster.create("later", &[1, 1]);
     world.run_until(secs(5), |world| world.sizes() == [2]);
