@@ -177,6 +177,9 @@ pub(super) fn end_transaction(
     if end.is_v2 {
         metadata.bump_epoch();
         metadata.replace_exhausted_id(end.new_id);
+    } else if metadata.next_producer.is_some() {
+        // The markers of a kept transaction must fence the instance that has begun it.
+        metadata.producer.epoch = metadata.producer.epoch.saturating_add(1);
     }
     let client = metadata.client();
     write_state(context, id, Some(metadata), Some(end.sender));

@@ -320,6 +320,17 @@ fn two_phase_transaction_waits_for_the_next_instance() {
 }
 
 #[test]
+fn markers_of_a_kept_transaction_fence_its_producer() {
+    for version in [1, 2] {
+        let mut x = Transactions::ongoing(version, 0);
+        let keep = InitProducer { timeout_ms: None, keeps_transaction: true, ..INIT };
+        let InitializedProducer { producer, ongoing } = x.init_with(keep).unwrap();
+        x.end(producer, false).unwrap();
+        assert!(x.write_markers().unwrap().0.producer.epoch > ongoing.unwrap().epoch);
+    }
+}
+
+#[test]
 fn full_shard_lets_a_known_id_begin_a_transaction() {
     let mut transactions = Transactions::new(2, 0);
     let refusal = (0..100).find_map(|number| {
