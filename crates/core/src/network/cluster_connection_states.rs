@@ -26,6 +26,9 @@ use crate::time::Instant;
 /// A handshake or a first request can be slow without a fault. It may take this multiple of milena.suspicion.floor.ms after its suspicion.
 const SLOW_START_FLOORS: u32 = 5;
 
+/// A longer setup of a connection says more about the broker at that time than about the distance.
+const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
+
 /// The reason if a handshake waits too long for the SASL mechanism.
 pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
 
@@ -110,6 +113,8 @@ pub(super) struct NodeConnection {
     pub(super) last_used: Instant,
     /// When the current attempt to connect has started.
     pub(super) connecting_since: Instant,
+    /// How long the open connection has needed until it was ready.
+    setup_time: Duration,
     /// When the current attempt times out.
     pub(super) setup_deadline: Instant,
     /// When the next attempt may start.
@@ -158,6 +163,7 @@ impl NodeConnection {
             throttled_until: Instant::ORIGIN,
             last_used: Instant::ORIGIN,
             connecting_since: Instant::ORIGIN,
+            setup_time: Duration::ZERO,
             setup_deadline: Instant::FAR_FUTURE,
             retry_at: Instant::ORIGIN,
             response_times: ResponseTimes::default(),
@@ -312,6 +318,11 @@ impl NodeConnection {
         }
     }
 
+    /// When a silent connection may be given up. A new one would not respond earlier, and on a distant link the response may be on its way.
+    pub(super) fn abandon_at(&self) -> Instant {
+        self.silent_since().map_or(Instant::ORIGIN, |since| since + self.setup_time.min(ABANDON_DELAY_MAX))
+    }
+
     /// Until when a slow link or a slow start can explain the suspicion. In the past if the node cannot be connected.
     pub(super) fn may_be_slow_until(&self, floor: Duration) -> Instant {
         let Some(suspected_since) = self.suspected_since.filter(|_| !self.has_failed_to_connect()) else {
@@ -419,6 +430,7 @@ impl NodeConnection {
         // A repeated login must not keep an idle connection open.
         if self.state != ConnectionState::Ready {
             self.last_used = now;
+            self.setup_time = now - self.connecting_since;
         }
         self.state = ConnectionState::Ready;
         self.failed_attempts = 0;

@@ -649,6 +649,27 @@ fn unhealthy_67_early_attempts_do_not_use_up_retries() {
 }
 
 #[test]
+fn unhealthy_70_connection_to_a_distant_broker_is_kept() {
+    let mut config = ProducerConfig { idempotence: false, ..config() };
+    config.client.suspicion_floor = ms(6);
+    let mut test = Test::new(config, 1, &[1]);
+    test.harness.peer.latency = ms(280);
+    test.harness.advance(secs(3));
+    test.topic();
+    let sent = test.send_now(0, "a");
+    assert!(test.outcome(sent).is_ok());
+    test.harness.advance(secs(3));
+    let connections = test.harness.peer.connections_of(1);
+    for _ in 0..3 {
+        test.shared.metadata().request_update(RefreshReason::Requested);
+        test.harness.advance(ms(250));
+        let sent = test.send_now(0, "b");
+        assert!(test.outcome(sent).is_ok());
+    }
+    assert_eq!(test.harness.peer.connections_of(1).first(), connections.first());
+}
+
+#[test]
 fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
     let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
     test.harness.peer.script(ApiKey::Metadata, |_, _| Reply::After(ms(100), Box::new(Reply::AsUsual)));

@@ -587,11 +587,18 @@ impl NetworkClient {
 
     /// Closes the connection to a suspected node whose responses are no longer needed. The node stays suspected. A new connection then
     /// checks whether it responds again. The old one could not, if the node's host has forgotten it.
-    pub(crate) fn abandon(&mut self, node: NodeId, now: Instant) {
+    ///
+    /// Returns when to call again, if it is too early (unhealthy_70).
+    pub(crate) fn abandon(&mut self, node: NodeId, now: Instant) -> Instant {
+        let abandon_at = self.nodes.get(node.into()).map_or(now, NodeConnection::abandon_at);
+        if now < abandon_at {
+            return abandon_at;
+        }
         if self.is_suspected(node) {
             let reason = "it does not respond, and its requests were sent to other brokers";
             self.disconnect(node.into(), DisconnectCause::Abandoned, reason, now);
         }
+        Instant::FAR_FUTURE
     }
 
     /// Checks the connections, and that no request would get two results. For tests and the simulation.

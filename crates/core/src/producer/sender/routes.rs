@@ -219,7 +219,7 @@ impl Sender {
         let mut requests = self.in_flight.values().filter(|request| request.node == node);
         let is_unused = self.settings.acks != Acks::None && requests.all(|request| request.batches == 0);
         if is_unused && network.state(node) == ConnectionState::Ready {
-            network.abandon(node, now);
+            self.wake_at = self.wake_at.min(network.abandon(node, now));
         }
         if !network.ready(node, now) {
             self.wake_at = self.wake_at.min(network.poll_delay(node, now));
