@@ -19,7 +19,9 @@ pub(super) fn check(history: &History) -> Vec<String> {
     let mut violations = check_attempts(history, &output);
     violations.extend(check_inputs(history, &output));
     violations.extend(history.transactions.passes.iter().flat_map(|pass| check_pass(history, pass, &output)));
-    violations.extend(unfinished(history));
+    if !history.transactions.rules.may_never_commit {
+        violations.extend(unfinished(history));
+    }
     violations
 }
 
