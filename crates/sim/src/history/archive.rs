@@ -232,7 +232,7 @@ impl Compactable {
         let producer_id = batch.header().producer_id;
         for record in records_of(batch) {
             if batch.is_control() {
-                self.removable_at.insert(record.offset, at);
+                self.removable_at.entry(record.offset).or_insert(at);
                 for ended in self.open.remove(&producer_id).unwrap_or_default() {
                     let is_committed = record.key.as_deref() == Some(COMMIT_KEY);
                     self.add_record(Record { key: ended.key.filter(|_| is_committed), ..ended }, at);
@@ -247,7 +247,7 @@ impl Compactable {
 
     fn add_record(&mut self, Record { offset, key, value, .. }: Record, at: Duration) {
         if key.is_none() || value.is_none() {
-            self.removable_at.insert(offset, at);
+            self.removable_at.entry(offset).or_insert(at);
         }
         let Some(key) = key else { return };
         let last = self.last_offsets.entry(key).or_insert(offset);
