@@ -115,7 +115,8 @@ impl<'a> Track<'a> {
             Step::EpochEnd(end) => {
                 self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end && !self.history.has_lost_any());
             }
-            Step::LookedUp(..) if self.shows_assignments => {
+            // A late response to an earlier attempt is no new assignment.
+            Step::LookedUp(_, sent) if self.shows_assignments && sent >= self.ownership.since => {
                 self.ownership = Ownership { since: id, ..Ownership::default() };
             }
             Step::Commit(point, response) => return self.commit(point, response),
