@@ -43,16 +43,21 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
     let consumers: Vec<_> =
         consumers.filter(|consumer| !consumer.topics.is_empty() && !is_refused(consumer)).collect();
     // Before KIP-814, a static leader that starts again is a follower. Then no member watches for new partitions (KAFKA-13435).
-    let has_no_leader = history.group.has_reused_assignment()
-        && sim.plan.partitions_max > sim.plan.partitions
-        && sim.plan.swarm.choices().contains_key("versions/JoinGroup");
+    let has_no_leader =
+        history.group.has_reused_assignment() && sim.plan.swarm.choices().contains_key("versions/JoinGroup");
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()
             .filter_map(|consumer| Some((consumer.machine, consumer.owned.get(partition)?)))
             .collect();
         let is_wanted = consumers.iter().any(|consumer| consumer.topics.contains(&partition.0));
-        if owners.is_empty() && has_no_leader {
+        // A consumer may have created the side topic with more partitions than it assigns to itself.
+        let is_extra = partition.0 == SIDE_TOPIC
+            && sim.plan.consumers.coordinator.is_none()
+            && sim.plan.consumers.side_topic.is_some_and(|topic| partition.1 >= topic.partitions);
+        if owners.is_empty()
+            && (is_extra || (has_no_leader && partition.0 == TOPIC && partition.1 >= sim.plan.partitions))
+        {
             continue;
         }
         if owners.len() != usize::from(is_wanted) {
