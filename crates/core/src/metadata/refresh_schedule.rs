@@ -38,6 +38,8 @@ pub(super) struct RefreshSchedule {
     expects_change: bool,
     full_in_flight: bool,
     partial_in_flight: bool,
+    /// Whether the request that has ended last was for some topics only.
+    was_partial: bool,
 }
 
 impl RefreshSchedule {
@@ -56,6 +58,7 @@ impl RefreshSchedule {
             expects_change: false,
             full_in_flight: false,
             partial_in_flight: false,
+            was_partial: false,
         }
     }
 
@@ -151,6 +154,7 @@ impl RefreshSchedule {
     fn note_end(&mut self, planned: &PlannedRequest) {
         let in_flight = if planned.partial { &mut self.partial_in_flight } else { &mut self.full_in_flight };
         *in_flight = false;
+        self.was_partial = planned.partial;
     }
 
     pub(super) fn note_success(&mut self, planned: &PlannedRequest, now: Instant) {
@@ -188,6 +192,11 @@ impl RefreshSchedule {
 
     /// Starts the backoff before the next request.
     pub(super) fn start_backoff(&mut self, now: Instant) {
+        // Requests about a suspected leader follow each other without a backoff. They must not postpone a full refresh for ever (metadata_71).
+        let is_full_waiting = !self.full_in_flight && (self.needed.is_some() || now >= self.expires_at());
+        if self.was_partial && is_full_waiting {
+            return;
+        }
         let failed = self.backoff_after(self.failures.saturating_sub(1));
         let idle = match self.equivalent {
             0 => Duration::ZERO,

@@ -670,6 +670,22 @@ fn unhealthy_70_connection_to_a_distant_broker_is_kept() {
 }
 
 #[test]
+fn metadata_71_suspected_leader_does_not_hold_up_a_full_refresh() {
+    let mut test = three(config());
+    test.harness.peer.cluster.create("other", &[1]);
+    test.topic_named("other");
+    test.harness.advance(secs(1));
+    host_down(&mut test, 3);
+    let _waits = test.send_now(2, "a");
+    test.harness.advance(secs(8));
+    test.harness.peer.cluster.move_leader("other", 0, 2);
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(secs(2));
+    let cluster = Arc::clone(&test.shared.metadata().view().cluster);
+    assert_eq!(cluster.topic("other").expect("it is in use").partitions[0].leader, Some(2));
+}
+
+#[test]
 fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
     let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
     test.harness.peer.script(ApiKey::Metadata, |_, _| Reply::After(ms(100), Box::new(Reply::AsUsual)));
