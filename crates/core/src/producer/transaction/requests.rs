@@ -163,7 +163,14 @@ impl TxnRequest {
         now: Instant,
     ) -> Result<TxnResponse, RequestFailure> {
         if let Err(RequestFailure::NoCoordinator { code, .. }) = completion.result {
-            return Ok(TxnResponse::of_code(code));
+            // An earlier attempt may have ended the transaction. The error of a lookup says nothing about that.
+            let is_open =
+                matches!(self, Self::End { .. }) && code != ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+            return Ok(TxnResponse::of_code(if is_open {
+                ErrorCode::COORDINATOR_NOT_AVAILABLE
+            } else {
+                code
+            }));
         }
         let identity = |id, epoch| (id >= 0).then_some(ProducerIdentity { id, epoch });
         Ok(match self {

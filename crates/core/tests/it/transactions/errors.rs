@@ -46,6 +46,14 @@ fn transaction_errors_01_moved_coordinator_is_looked_up() {
 }
 
 #[test]
+fn transaction_errors_01_failed_lookup_does_not_abort_a_commit() {
+    let mut test = TransactionTest::ready(2).with_record(0);
+    test.inject(EndTxn, Refuse(ErrorCode::NOT_COORDINATOR));
+    test.inject(FindCoordinator, Refuse(ErrorCode::INVALID_TXN_STATE));
+    assert_eq!(test.commit(), Ok(()));
+}
+
+#[test]
 fn transaction_errors_01_busy_coordinator_is_asked_soon() {
     for (version, api, code) in cases(&ALL, &[ErrorCode::CONCURRENT_TRANSACTIONS]) {
         let (test, result) = run(version, api, code);
