@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
+use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -75,6 +75,14 @@ impl TopicIds {
         }
         all.names.extend(all.ids.iter().map(|(name, id)| (*id, Arc::clone(name))));
         all
+    }
+
+    /// Returns the names that have two ids. A request has one id for a name, so an offset of the deleted topic could reach the new one.
+    pub(crate) fn ambiguous<'a>(topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>) -> SortedSet<Arc<str>> {
+        let mut ids = SortedMap::new();
+        let known = topics.filter(|(_, id)| !id.is_zero());
+        let differing = known.filter(|(name, id)| ids.insert(*name, *id).is_some_and(|other| other != *id));
+        differing.map(|(name, _)| Arc::clone(name)).collect()
     }
 
     fn id(&self, name: &str) -> Uuid {
@@ -258,4 +266,17 @@ pub(crate) fn offsets_of_group(
         offsets.extend(offsets_of_topic!(topic_ids.name(topic.name, topic.topic_id), topic.partitions));
     }
     Ok(offsets)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_with_two_ids_is_ambiguous() {
+        let (t, u): (Arc<str>, Arc<str>) = ("t".into(), "u".into());
+        let (old, new) = (Uuid([1; 16]), Uuid([2; 16]));
+        let topics = [(&t, old), (&t, Uuid::ZERO), (&t, new), (&u, Uuid::ZERO), (&u, old), (&u, old)];
+        assert!(TopicIds::ambiguous(topics.into_iter()).iter().eq([&t]));
+    }
 }

@@ -182,6 +182,16 @@ impl CommitManager {
             offsets.extend(call.offsets.clone());
             calls.push(call);
         }
+        // While the metadata lacks a topic, its offsets may come from two topics with that name.
+        let mixed = TopicIds::ambiguous(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
+        if !mixed.is_empty() {
+            offsets.retain(|partition, _| !mixed.contains(&partition.topic));
+            for call in &mut calls {
+                let refused = call.offsets.extract(|partition, _| mixed.contains(&partition.topic));
+                call.recreated =
+                    refused.into_iter().next_back().map(|(partition, _)| partition).or(call.recreated.take());
+            }
+        }
         calls
     }
 

@@ -21,6 +21,7 @@ use crate::metadata::MetadataHandle;
 use crate::network::{RequestFailure, SharedRequest, Versioned};
 use crate::producer::producer_state::TransactionSettings;
 use crate::producer::{ProducerIdentity, QueueId};
+use crate::requests::TopicIds;
 use crate::time::Instant;
 
 /// From this version, InitProducerId can raise the epoch of a running producer (KIP-360).
@@ -394,10 +395,15 @@ impl TransactionOffsets {
     ///
     /// Without TV2, and on older brokers, the request has only the topic's name. The offset would skip records of the new topic.
     pub(crate) fn recreation_failure(&self) -> Option<TransactionFailure> {
-        let cluster = Arc::clone(&self.consumer_metadata.as_ref()?.view().cluster);
+        let cluster = self.consumer_metadata.as_ref().map(|metadata| Arc::clone(&metadata.view().cluster));
+        let mixed = TopicIds::ambiguous(
+            self.offsets.iter().map(|consumed| (&consumed.partition.topic, consumed.topic_id)),
+        );
         let ConsumedOffset { partition, .. } = self.offsets.iter().find(|consumed| {
-            let current = cluster.topic_id(&consumed.partition.topic);
-            !consumed.topic_id.is_zero() && current.is_some_and(|id| !id.is_zero() && id != consumed.topic_id)
+            let current = cluster.as_ref().and_then(|cluster| cluster.topic_id(&consumed.partition.topic));
+            let is_former = !consumed.topic_id.is_zero()
+                && current.is_some_and(|id| !id.is_zero() && id != consumed.topic_id);
+            is_former || mixed.contains(&consumed.partition.topic)
         })?;
         let text = format!("the offset commit failed, because the topic of {partition} was created again");
         Some(TransactionFailure { partition: Some(partition.clone()), ..TransactionFailure::temporary(text) })
