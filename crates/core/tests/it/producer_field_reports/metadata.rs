@@ -167,7 +167,8 @@ fn metadata_68_silent_hosts_cause_a_rebootstrap() {
         test.warm_up(3);
         set_reach(&mut test, &[1, 2, 3], Reach::BlackHole);
         let _deliveries = [0, 1, 2].map(|partition| test.send(partition, "a"));
-        test.harness.run_until(secs(20), |harness| harness.engine.metadata().cluster().is_bootstrap());
+        test.harness.advance(secs(20));
+        assert!(test.harness.engine.metadata().cluster().is_bootstrap(), "seed {seed}");
     }
 }
 
