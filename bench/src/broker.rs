@@ -54,7 +54,7 @@ pub fn serve(brokers: i32, data: Option<PathBuf>) -> Result<()> {
     let builder = data
         .into_iter()
         .fold(EmbeddedCluster::builder().brokers(brokers), |builder, data| builder.data_dir(data));
-    let cluster = runtime.block_on(builder.start())?;
+    let cluster = runtime.block_on(builder.runtime(runtime.handle().clone()).start())?;
     println!("{} {}", std::process::id(), cluster.bootstrap());
     io::copy(&mut io::stdin(), &mut io::sink())?;
     Ok(runtime.block_on(cluster.shutdown())?)

@@ -53,6 +53,9 @@ pub enum BrokerError {
     /// An operation on the logs failed.
     #[error("the log failed: {0}")]
     Log(String),
+    /// The threads of a cluster cannot be started.
+    #[error("cannot start the threads of the cluster: {0}")]
+    Threads(#[source] io::Error),
     /// The tokio runtime of the broker is shutting down.
     #[error("the runtime is shutting down")]
     Cancelled,

@@ -111,7 +111,9 @@ fn security_55_both_brokers_log_a_wrong_password() {
         config.set("listener.security.protocol.map", "INTERNAL:SASL_PLAINTEXT").unwrap();
         config.set("sasl.mechanism.inter.broker.protocol", "PLAIN").unwrap();
     });
-    let (_, written) = warnings_of(&[], async |_, _| builder.start().await.unwrap_err());
+    let (_, written) = warnings_of(&[], async |_, _| {
+        builder.runtime(tokio::runtime::Handle::current()).start().await.unwrap_err()
+    });
     for text in ["the login with PLAIN failed: the password of user", "cannot log in to another broker"] {
         assert!(written.iter().any(|line| line.contains(text)), "{written:?}");
     }

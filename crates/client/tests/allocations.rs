@@ -61,7 +61,8 @@ fn clients_do_not_allocate_for_each_record() -> TestResult {
         .enable_all()
         .on_thread_start(|| IS_BROKER.set(true))
         .build()?;
-    let cluster = runtime.block_on(EmbeddedCluster::builder().brokers(1).start())?;
+    let cluster =
+        runtime.block_on(EmbeddedCluster::builder().runtime(runtime.handle().clone()).brokers(1).start())?;
     runtime.block_on(cluster.create_topic("t", 1, 1))?;
 
     check("produce", async {

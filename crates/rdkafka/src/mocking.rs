@@ -91,7 +91,7 @@ impl MockBrokers {
             }
         });
         let runtime = BROKERS.handle()?;
-        let cluster = run(&runtime, builder.start())?;
+        let cluster = run(&runtime, builder.runtime(runtime.clone()).start())?;
         Ok(Arc::new(Self {
             faults: Mutex::default(),
             metadata: Mutex::default(),

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use milena_protocol::host_port::bare_host;
 use milena_storage::fs::{MemoryFileSystem, RealFileSystem, SharedFileSystem};
+use tokio::runtime::Handle;
 
+use super::runtime::ClusterRuntime;
 use super::secured::{SecuredSetup, create_private_dir};
 use super::{BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, check_data_dir, count_brokers};
 use crate::broker::lock_with_retries;
@@ -41,6 +43,7 @@ pub struct EmbeddedClusterBuilder {
     advertised_host: Option<String>,
     is_secured: bool,
     configure: Vec<Configure>,
+    runtime: Option<Handle>,
 }
 
 impl fmt::Debug for EmbeddedClusterBuilder {
@@ -64,6 +67,7 @@ impl EmbeddedClusterBuilder {
             advertised_host: None,
             is_secured: false,
             configure: Vec::new(),
+            runtime: None,
         }
     }
 
@@ -128,6 +132,32 @@ impl EmbeddedClusterBuilder {
         self
     }
 
+    /// Runs the brokers on this runtime, with its clock and its threads. They end with it. By default the cluster has a runtime of its own,
+    /// with up to four threads.
+    pub fn runtime(mut self, runtime: Handle) -> Self {
+        self.runtime = Some(runtime);
+        self
+    }
+
+    /// Like [`start`](Self::start), but blocks this thread. It also works in async code, for example to share a cluster between tests:
+    ///
+    /// ```
+    /// use std::sync::LazyLock;
+    ///
+    /// use milena_broker::EmbeddedCluster;
+    ///
+    /// static CLUSTER: LazyLock<EmbeddedCluster> = LazyLock::new(|| EmbeddedCluster::builder().start_blocking().unwrap());
+    ///
+    /// CLUSTER.block_on(CLUSTER.create_topic("orders", 1, 3)).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Like [`start`](Self::start).
+    pub fn start_blocking(self) -> Result<EmbeddedCluster, ClusterError> {
+        let runtime = ClusterRuntime::new(self.runtime.clone())?;
+        runtime.handle().block_on(self.start_on(runtime))
+    }
+
     /// Starts the brokers. When this returns, there is a controller, and all brokers know each other.
     ///
     /// # Errors
@@ -136,6 +166,11 @@ impl EmbeddedClusterBuilder {
     /// - [`ClusterError::Broker`] if a broker does not start.
     /// - [`ClusterError::TimedOut`] if the brokers do not find each other.
     pub async fn start(self) -> Result<EmbeddedCluster, ClusterError> {
+        let runtime = ClusterRuntime::new(self.runtime.clone())?;
+        runtime.handle().run(self.start_on(runtime)).await
+    }
+
+    async fn start_on(self, runtime: ClusterRuntime) -> Result<EmbeddedCluster, ClusterError> {
         if !(1..=MAX_BROKERS).contains(&self.brokers) {
             let reason = format!(
                 "{} brokers, but a cluster can have 1 to {MAX_BROKERS}: memory and start time grow with the square of their \
@@ -157,7 +192,7 @@ impl EmbeddedClusterBuilder {
         let prepared = prepared.map_err(|error| {
             error.try_into_panic().map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
         });
-        EmbeddedCluster::start_brokers(prepared??).await
+        EmbeddedCluster::start_brokers(prepared??, runtime).await
     }
 
     /// Reads or creates the files of the cluster. Blocking.

@@ -4,6 +4,7 @@ mod builder;
 mod error;
 mod faults;
 mod records;
+mod runtime;
 mod secured;
 mod status;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use self::runtime::ClusterRuntime;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 use crate::control_plane::controller::{Controller, CreateTopic};
 use crate::control_plane::registry::{
@@ -54,6 +56,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// networks, bad disks and wrong clocks: each fault is a call that returns a [`FaultGuard`](crate::FaultGuard). A broker keeps its ports as
 /// long as the cluster exists.
 ///
+/// The brokers run on threads of their own. So a cluster can live in a `static` and serve many tests, its futures work on any executor, and
+/// a test without a runtime can use [`start_blocking`](EmbeddedClusterBuilder::start_blocking) and [`block_on`](Self::block_on).
+///
 /// Dropping the cluster kills all brokers. [`shutdown`](Self::shutdown) stops them in a controlled way. Data in memory is then deleted,
 /// data on disk is kept.
 ///
@@ -85,6 +90,8 @@ pub struct EmbeddedCluster {
     secured: Option<SecuredSetup>,
     /// Locks the directory, so that no other cluster can use it.
     data_dir: DataDir,
+    /// The last field, so that it ends after all that runs on it.
+    runtime: ClusterRuntime,
 }
 
 /// A cluster whose brokers have not started yet.
@@ -137,7 +144,7 @@ impl EmbeddedCluster {
         Some(partitions.flat_map(|partition| &partition.replicas).copied().fold(with_dir, i32::max))
     }
 
-    async fn start_brokers(prepared: PreparedCluster) -> Result<Self, ClusterError> {
+    async fn start_brokers(prepared: PreparedCluster, runtime: ClusterRuntime) -> Result<Self, ClusterError> {
         let PreparedCluster { configs, registry, secured, data_dir } = prepared;
         let mut cluster = Self {
             brokers: Mutex::default(),
@@ -148,6 +155,7 @@ impl EmbeddedCluster {
             intercepts: Arc::default(),
             clients: Arc::default(),
             data_dir,
+            runtime,
         };
         for mut config in configs {
             let id = config.node_id;
@@ -183,8 +191,14 @@ impl EmbeddedCluster {
 
     async fn start_broker(&self, config: BrokerConfig, faults: BrokerFaults) -> Result<Broker, ClusterError> {
         let id = config.node_id;
-        let started = Broker::start_in(config, self.registry.clone(), faults).await;
+        let started = self.runtime.run(Broker::start_in(config, self.registry.clone(), faults)).await;
         started.map_err(|source| ClusterError::Broker { id, source })
+    }
+
+    /// Blocks this thread until `work` is done, for tests without a runtime: `cluster.block_on(cluster.create_topic("orders", 1, 3))`.
+    /// `work` can use tokio. A [`runtime`](EmbeddedClusterBuilder::runtime) of the caller must run on other threads meanwhile.
+    pub fn block_on<F: Future<Output: Send> + Send>(&self, work: F) -> F::Output {
+        self.runtime.block_on(work)
     }
 
     /// The bootstrap servers for clients: `host:port` of every broker, running or not, separated by commas.
@@ -295,7 +309,11 @@ impl EmbeddedCluster {
             assignments: Vec::new(),
             configs: configs.iter().map(own).collect(),
         };
-        let until = Instant::now() + WAIT_TIMEOUT;
+        self.runtime.run(self.create(topic)).await
+    }
+
+    async fn create(&self, topic: CreateTopic) -> Result<(), ClusterError> {
+        let (name, until) = (&topic.name, Instant::now() + WAIT_TIMEOUT);
         loop {
             let what = "a controller that knows which brokers are down, paused or in a black hole";
             self.wait(what, |cluster| cluster.up_to_date_controller().is_some()).await?;
@@ -340,7 +358,10 @@ impl EmbeddedCluster {
     /// anyway.
     pub async fn stop(&self, id: i32) -> Result<(), ClusterError> {
         let _lifecycle_lock = self.member(id)?.lifecycle_lock.lock().await;
-        self.remove_running(id)?.shutdown().await.map_err(|source| ClusterError::Broker { id, source })
+        self.runtime
+            .run(self.remove_running(id)?.shutdown())
+            .await
+            .map_err(|source| ClusterError::Broker { id, source })
     }
 
     /// Starts a broker that was killed or stopped, with the same data and ports. When this returns, the broker accepts requests; the
@@ -389,16 +410,19 @@ impl EmbeddedCluster {
     /// # Errors
     /// [`ClusterError::TimedOut`] with `what`.
     pub async fn wait(&self, what: &str, condition: impl Fn(&Self) -> bool) -> Result<(), ClusterError> {
-        let until = Instant::now() + WAIT_TIMEOUT;
-        let mut ticks = interval(POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while !condition(self) {
-            if Instant::now() >= until {
-                return Err(ClusterError::TimedOut { what: what.to_owned(), waited: WAIT_TIMEOUT });
+        let poll = async move {
+            let until = Instant::now() + WAIT_TIMEOUT;
+            let mut ticks = interval(POLL_INTERVAL);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            while !condition(self) {
+                if Instant::now() >= until {
+                    return Err(ClusterError::TimedOut { what: what.to_owned(), waited: WAIT_TIMEOUT });
+                }
+                ticks.tick().await;
             }
-            ticks.tick().await;
-        }
-        Ok(())
+            Ok(())
+        };
+        self.runtime.run(poll).await
     }
 
     /// Shuts all brokers down, the controller last.

@@ -66,7 +66,7 @@ impl EmbeddedCluster {
                 let what = format!("a leader of {topic}-{partition}");
                 self.wait(&what, |cluster| cluster.leader_replica(topic, partition).is_some()).await?;
             };
-            let read = blocking(move || read_log(&leader, partition));
+            let read = self.runtime.run(blocking(move || read_log(&leader, partition)));
             let unreadable =
                 |source| ClusterError::UnreadableLog { topic: topic.to_owned(), partition, source };
             records.extend(read.await.map_err(|_| BrokerError::Cancelled)?.map_err(unreadable)?);

@@ -95,7 +95,7 @@ impl EmbeddedCluster {
                 .filter(|broker| !broker.context().gate.is_closed())
                 .map(crate::Broker::metrics);
             if let Some(snapshot) = snapshot {
-                metrics.extend(snapshot.await);
+                metrics.extend(self.runtime.run(snapshot).await);
             }
         }
         metrics

@@ -1,10 +1,13 @@
 //! [`SocketServer`]: the listeners of a broker. They decide whether and when it serves a new connection (KIP-402, KIP-612).
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::task::Poll;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
@@ -24,7 +27,7 @@ use crate::configs::{ListenerConfig, QuotaType, SharedConfigs, SocketConfig};
 use crate::faults::{FaultyListener, Host};
 use crate::metrics::MetricsWriter;
 use crate::tasks::open_files::max_connections_of;
-use crate::tasks::{ClientMemory, Clock, TaskGate};
+use crate::tasks::{BoxFuture, ClientMemory, Clock, TaskGate};
 
 /// Pause after an error of `accept`. Usually the process has no file descriptors left, and trying again at once would only use CPU time.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -63,11 +66,11 @@ impl BoundListener {
     }
 }
 
-/// Accepts connections for a broker. Dropping it closes all connections.
+/// Accepts connections for a broker. Dropping it closes its ports at once, and all connections soon after.
 #[derive(Debug)]
 pub(crate) struct SocketServer {
     stop: watch::Sender<bool>,
-    acceptors: Vec<AbortOnDrop>,
+    acceptors: Vec<Acceptor>,
     /// By the name of the listener.
     connections: Vec<(String, Arc<ConnectionQuotas>)>,
     /// In the order of the listeners.
@@ -134,7 +137,7 @@ impl SocketServer {
                 gate: gate.clone(),
             });
             connections.push((listener.config.name.clone(), Arc::clone(&shared.quotas)));
-            AbortOnDrop(gate.spawn(accept(shared, listener)))
+            Acceptor::spawn(gate, Box::pin(accept(shared, listener)))
         };
         Self {
             #[cfg(feature = "simulation")]
@@ -167,19 +170,38 @@ impl SocketServer {
         let drained = async {
             for acceptor in &mut self.acceptors {
                 // If an acceptor has panicked, its connections are closed already.
-                let _ended = (&mut acceptor.0).await;
+                let _ended = (&mut acceptor.task).await;
             }
         };
         let _in_time = tokio::time::timeout(grace, drained).await;
     }
 }
 
+/// The task of a listener.
 #[derive(Debug)]
-struct AbortOnDrop(JoinHandle<()>);
+struct Acceptor {
+    task: JoinHandle<()>,
+    /// The task's future, which owns the socket. An abort alone would keep the port open until the runtime runs the task again.
+    accepting: Weak<Mutex<Option<BoxFuture<'static, ()>>>>,
+}
 
-impl Drop for AbortOnDrop {
+impl Acceptor {
+    fn spawn(gate: &TaskGate, accepting: BoxFuture<'static, ()>) -> Self {
+        let shared = Arc::new(Mutex::new(Some(accepting)));
+        let accepting = Arc::downgrade(&shared);
+        let task = gate.spawn(poll_fn(move |context| {
+            shared.lock().as_mut().map_or(Poll::Ready(()), |accepting| accepting.as_mut().poll(context))
+        }));
+        Self { task, accepting }
+    }
+}
+
+impl Drop for Acceptor {
     fn drop(&mut self) {
-        self.0.abort();
+        if let Some(accepting) = self.accepting.upgrade() {
+            drop(accepting.lock().take());
+        }
+        self.task.abort();
     }
 }
 

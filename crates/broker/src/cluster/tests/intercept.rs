@@ -166,7 +166,7 @@ async fn controller_retries_after_an_error_response() {
 /// The intercept runs on the thread that handles the request. The runtime of this test has one thread.
 #[tokio::test]
 async fn large_requests_are_handled_off_the_runtime() {
-    let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
+    let cluster = broker_on_this_runtime().await;
     let topics = |count| {
         let name = |number| MetadataRequestTopic { name: Some(format!("t{number}")), ..Default::default() };
         Some((0..count).map(name).collect())
@@ -178,12 +178,16 @@ async fn large_requests_are_handled_off_the_runtime() {
 
 #[tokio::test]
 async fn large_responses_are_created_outside_the_runtime_threads() {
-    let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
+    let cluster = broker_on_this_runtime().await;
     cluster.create_topic("small", 10, 1).await.unwrap();
     assert!(is_handled_on_the_runtime(&cluster, None).await);
     cluster.create_topic("large", 1_000, 1).await.unwrap();
     assert!(!is_handled_on_the_runtime(&cluster, None).await);
     cluster.shutdown().await.unwrap();
+}
+
+async fn broker_on_this_runtime() -> EmbeddedCluster {
+    EmbeddedCluster::builder().runtime(tokio::runtime::Handle::current()).brokers(1).start().await.unwrap()
 }
 
 async fn is_handled_on_the_runtime(

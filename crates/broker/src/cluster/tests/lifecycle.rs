@@ -243,3 +243,61 @@ async fn start_waits_while_another_process_checks_the_directory() {
     let (started, ()) = tokio::join!(start, release_lock);
     started.unwrap().shutdown().await.unwrap();
 }
+
+/// The reservation keeps other tests off the port. It does not prevent a listener.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn cluster_02_port_is_free_when_the_drop_returns() {
+    let port = PortReservation::new(([127, 0, 0, 1], 0).into()).unwrap();
+    for _ in 0..3 {
+        // No task of this runtime runs between the drop and the check.
+        let builder = EmbeddedCluster::builder().runtime(tokio::runtime::Handle::current());
+        let cluster = builder.brokers(1).listen(port.address).start().await.unwrap();
+        let _client = tokio::net::TcpStream::connect(port.address).await.unwrap();
+        drop(cluster);
+        std::net::TcpListener::bind(port.address).unwrap();
+    }
+}
+
+/// Polls a future on this thread, which has no runtime.
+fn poll_without_tokio<F: Future>(work: F) -> F::Output {
+    struct Unpark(std::thread::Thread);
+    impl std::task::Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    let (waker, mut work) = (Arc::new(Unpark(std::thread::current())).into(), Box::pin(work));
+    loop {
+        match work.as_mut().poll(&mut std::task::Context::from_waker(&waker)) {
+            std::task::Poll::Ready(output) => return output,
+            std::task::Poll::Pending => std::thread::park(),
+        }
+    }
+}
+
+#[test]
+fn cluster_01_cluster_outlives_the_runtime_of_its_start() {
+    let first = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let cluster = first.block_on(EmbeddedCluster::builder().brokers(2).start()).unwrap();
+    drop(first);
+    poll_without_tokio(async {
+        drop(cluster.black_hole(2).unwrap());
+        cluster.stop(2).await.unwrap();
+        cluster.restart(2).await.unwrap();
+        cluster.create_topic("orders", 2, 1).await.unwrap();
+        assert_eq!(cluster.records("orders").await.unwrap(), []);
+        cluster.metrics().await;
+        cluster.shutdown().await.unwrap();
+    });
+}
+
+/// The clock of the test jumps whenever the test waits. That must not end the waits and sessions of the cluster.
+#[tokio::test(start_paused = true)]
+async fn cluster_01_test_may_block_and_pause_its_clock() {
+    let cluster = EmbeddedCluster::builder().brokers(1).start_blocking().unwrap();
+    cluster.block_on(cluster.create_topic("blocking", 1, 1)).unwrap();
+    tokio::time::sleep(Duration::from_hours(1)).await;
+    cluster.create_topic("paused", 1, 1).await.unwrap();
+    assert_eq!([cluster.leader("blocking", 0), cluster.leader("paused", 0)], [Some(1); 2]);
+}
