@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::BrokerError;
 use crate::configs::{BrokerConfig, ListenerConfig};
+use crate::control_plane::controller::CreateTopic;
 use crate::control_plane::registry::ClusterRegistry;
 use crate::faults::{BrokerFaults, Host};
 use crate::kafka_apis::KafkaApis;
@@ -24,7 +25,7 @@ use crate::node::{
     Background, BrokerContext, DataDir, DataDirState, Membership, RegistryOwner, RunningBroker,
     create_context, start_controlled_shutdown,
 };
-use crate::tasks::{self, BoxFuture, TaskGate};
+use crate::tasks::{self, BoxFuture, TaskGate, random_uuid};
 
 /// How long a start waits for a directory or a port that another broker is still using.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
@@ -35,6 +36,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a starting broker waits for the result of its first login. The other broker may be paused.
 const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long [`Broker::create_topic`] waits for the leaders.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running broker.
 ///
@@ -229,6 +232,30 @@ impl Broker {
     /// The id of its cluster.
     pub fn cluster_id(&self) -> String {
         self.context.metadata_cache.load().cluster_id().to_owned()
+    }
+
+    /// Creates a topic, and waits until it accepts requests. −1 stands for `num.partitions` or `default.replication.factor`.
+    ///
+    /// # Errors
+    /// [`BrokerError::Refused`], for example if the topic exists.
+    pub async fn create_topic(
+        &self,
+        name: &str,
+        partitions: i32,
+        replication_factor: i16,
+    ) -> Result<(), BrokerError> {
+        let topic = CreateTopic {
+            name: name.to_owned(),
+            id: random_uuid(),
+            num_partitions: partitions,
+            replication_factor,
+            assignments: Vec::new(),
+            configs: Vec::new(),
+        };
+        match self.context.controller.create_topics(vec![topic], false, CREATE_TIMEOUT).await.pop() {
+            Some(Err(error)) => Err(BrokerError::Refused { code: error.code, message: error.message }),
+            Some(Ok(_)) | None => Ok(()),
+        }
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.

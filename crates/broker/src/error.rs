@@ -4,6 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use milena_protocol::ErrorCode;
+
 /// Why a broker did not start, or did not shut down cleanly.
 ///
 /// Errors while it is running go to the clients, with Kafka's error codes.
@@ -49,6 +51,14 @@ pub enum BrokerError {
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
+    },
+    /// The broker did not create a topic. The message says what to do.
+    #[error("{code}: {message}")]
+    Refused {
+        /// Kafka's error code.
+        code: ErrorCode,
+        /// What is wrong.
+        message: String,
     },
     /// An operation on the logs failed.
     #[error("the log failed: {0}")]

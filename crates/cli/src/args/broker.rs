@@ -5,6 +5,7 @@ use clap::Args;
 use milena_broker::FsyncPolicy;
 use milena_protocol::host_port::bare_host;
 
+use super::TopicSpec;
 use super::property::{SettingParser, setting};
 use crate::settings::Property;
 
@@ -12,6 +13,7 @@ const EXAMPLES: &str = "\
 Examples:
   milena broker                                    on ./.milena, at 127.0.0.1:9092
   milena broker --data /tmp/kafka --port 0         at a port that the system chooses
+  milena broker --memory --topic orders:6          without a directory, and with a topic
   milena broker --host 0.0.0.0 --advertise build7  for clients on other machines, which connect to the host build7
   milena broker -X num.partitions=6 -X log.retention.ms=3600000
   milena broker --metrics 9404                     with a page for Prometheus
@@ -33,6 +35,13 @@ pub(crate) struct BrokerArgs {
     /// directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) brokers: Option<i32>,
+    /// Keep all data in memory, and use no directory. Other commands need -b
+    #[arg(long)]
+    pub(crate) memory: bool,
+    /// Create this topic, unless it exists, before the address is printed. May be repeated [defaults: num.partitions and
+    /// default.replication.factor]
+    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]]")]
+    pub(crate) topics: Vec<TopicSpec>,
     /// Demand TLS and a login (SCRAM or PLAIN), and check ACLs. Creates a throw-away CA, the super user `admin`, and the user `client`, who
     /// can create, write and read topics. Writes ca.pem, admin.properties and client.properties into the data directory, for `milena -F`
     /// and Java's tools. The directory stays secured. Commands on it without -F and -b use admin.properties

@@ -13,6 +13,7 @@ mod produce;
 mod property;
 pub(crate) mod quotas;
 mod tips;
+mod topic_spec;
 mod topics;
 mod ui;
 mod users;
@@ -33,6 +34,7 @@ pub(crate) use metadata::MetadataArgs;
 pub(crate) use mirror::MirrorArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
 pub(crate) use property::Properties;
+pub(crate) use topic_spec::TopicSpec;
 pub(crate) use topics::{CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicsCommand};
 pub(crate) use ui::UiArgs;
 pub(crate) use users::{PasswordArg, UserArgs, UsersCommand};
@@ -91,6 +93,10 @@ impl Cli {
         }
         if is_data_explicit && matches!(cli.command, Command::Ui(UiArgs { brokers: Some(_), .. })) {
             let message = "`milena ui --brokers` starts brokers in memory: leave --data out, or run `milena broker --brokers N` there\n";
+            return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
+        }
+        if is_data_explicit && matches!(cli.command, Command::Broker(BrokerArgs { memory: true, .. })) {
+            let message = "`milena broker --memory` uses no directory: leave --data out\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         if cli.global.config_file.is_some()

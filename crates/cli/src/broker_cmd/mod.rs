@@ -12,9 +12,10 @@ use anyhow::{Context as _, anyhow};
 use milena_broker::{
     Broker, BrokerConfig, BrokerError, DEFAULT_LISTENER, DataDirState, EmbeddedCluster, ListenerConfig,
 };
+use milena_protocol::ErrorCode;
 
 use self::metrics_page::MetricsPage;
-use crate::args::{BrokerArgs, Global};
+use crate::args::{BrokerArgs, Global, TopicSpec};
 use crate::cluster::Lent;
 use crate::output::Sink;
 use crate::signals::Stop;
@@ -22,12 +23,13 @@ use crate::{Outcome, data_dir, say, usage_error};
 
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
-    data_dir::refuse_links(&global.data)?;
-    data_dir::refuse_foreign_files(&global.data)?;
+    if !args.memory {
+        data_dir::refuse_links(&global.data)?;
+        data_dir::refuse_foreign_files(&global.data)?;
+    }
     let page = MetricsPage::bind(args).await?;
-    if let Some(brokers) =
-        args.brokers.or_else(|| EmbeddedCluster::broker_count_in(&global.data)).or(args.secured.then_some(1))
-    {
+    let in_directory = || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
+    if let Some(brokers) = args.brokers.or_else(in_directory).or(args.secured.then_some(1)) {
         return several::run(global, args, brokers, &stop, &page).await;
     }
     let mut config = config(&global.data, args).await?;
@@ -35,7 +37,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     try_ports(&global.data, config.listeners.iter().map(|listener| listener.bind))?;
     let is_secured = config.is_secured();
     let broker = tokio::select! {
-        started = start(config) => started?,
+        started = start(config, &args.topics) => started?,
         // The start may take long, because it recovers large logs. Stopping now is like killing the broker: the next start recovers them.
         // The exit code is the same as for a later stop.
         () = stop.asked(1) => return Ok(Outcome::Done),
@@ -99,10 +101,30 @@ fn port_error(error: &dyn std::error::Error) -> anyhow::Error {
     anyhow!("{error}: choose another --port (0 lets the system choose) or --host")
 }
 
-async fn start(config: BrokerConfig) -> anyhow::Result<Broker> {
-    Broker::start(config).await.map_err(|error| match error {
+async fn start(config: BrokerConfig, topics: &[TopicSpec]) -> anyhow::Result<Broker> {
+    let broker = Broker::start(config).await.map_err(|error| match error {
         BrokerError::InvalidConfig(_) => usage_error(error),
         BrokerError::Bind { .. } => port_error(&error),
         error => error.into(),
-    })
+    })?;
+    for topic in topics {
+        let (partitions, replicas) = counts(topic);
+        match broker.create_topic(&topic.name, partitions, replicas).await {
+            Ok(()) | Err(BrokerError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
+            Err(error) => {
+                broker.shutdown().await?;
+                return Err(topic_error(topic, &error));
+            }
+        }
+    }
+    Ok(broker)
+}
+
+/// Returns the partitions and replicas of a topic, with −1 for the broker's default.
+fn counts(topic: &TopicSpec) -> (i32, i16) {
+    (topic.partitions.unwrap_or(-1), topic.replicas.unwrap_or(-1))
+}
+
+fn topic_error(topic: &TopicSpec, error: &dyn std::error::Error) -> anyhow::Error {
+    anyhow!("cannot create --topic {}: {error}", topic.name)
 }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use milena_broker::{BrokerConfig, BrokerError, ClusterError, EmbeddedCluster};
+use milena_protocol::ErrorCode;
+use tokio::runtime::Handle;
 
-use super::{MetricsPage, port_error, resolve, try_ports};
+use super::{MetricsPage, counts, port_error, resolve, topic_error, try_ports};
 use crate::args::{BrokerArgs, Global};
 use crate::cluster::Lent;
 use crate::cluster_cmd::ControlServer;
@@ -27,18 +29,28 @@ pub(super) async fn run(
     page: &MetricsPage,
 ) -> anyhow::Result<Outcome> {
     let dir = &global.data;
+    if args.memory && args.secured {
+        return Err(usage_error(
+            "--secured writes the passwords into the data directory: leave --memory out",
+        ));
+    }
     let cluster = tokio::select! {
         started = start(global, args, brokers, page) => Arc::new(started?),
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
-    Lent::forget(dir);
-    let control = ControlServer::start(dir, &cluster, args.fsync)
-        .with_context(|| format!("no control socket for the cluster on {}", dir.display()))?;
+    let control = if args.memory {
+        None
+    } else {
+        Lent::forget(dir);
+        let started = ControlServer::start(dir, &cluster, args.fsync);
+        Some(started.with_context(|| format!("no control socket for the cluster on {}", dir.display()))?)
+    };
     let mut out = Sink::stdout();
     let bootstrap = cluster.bootstrap();
     let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());
     if io::stderr().is_terminal() {
-        say(&format!("the cluster serves {} at {bootstrap}; Ctrl-C ends it", dir.display()));
+        let data = if args.memory { "its memory".to_owned() } else { dir.display().to_string() };
+        say(&format!("the cluster serves {data} at {bootstrap}; Ctrl-C ends it"));
     }
     if cluster.ca_pem().is_some() {
         say(&format!(
@@ -65,7 +77,10 @@ async fn start(
     page: &MetricsPage,
 ) -> anyhow::Result<EmbeddedCluster> {
     let first = resolve(&args.host, args.port).await?;
-    let mut builder = EmbeddedCluster::builder().brokers(brokers).data_dir(&global.data).listen(first);
+    let mut builder = EmbeddedCluster::builder().runtime(Handle::current()).brokers(brokers).listen(first);
+    if !args.memory {
+        builder = builder.data_dir(&global.data);
+    }
     if let Some(host) = args.advertised_host(first) {
         builder = builder.advertised_host(host);
     }
@@ -97,7 +112,7 @@ async fn start(
     let port_of =
         |further: i32| Some(first.port()).filter(|port| *port != 0)?.checked_add(further.try_into().ok()?);
     let port = |further| port_of(further).map(|port| SocketAddr::new(first.ip(), port));
-    if !has_listeners {
+    if !has_listeners && !args.memory {
         try_ports(&global.data, (0..brokers).map_while(port))?;
     }
     let (fsync, settings) = (args.fsync, args.properties.clone());
@@ -113,12 +128,23 @@ async fn start(
             shift_ports(config);
         }
     };
-    builder.configure(configure).start().await.map_err(|error| match error {
+    let cluster = builder.configure(configure).start().await.map_err(|error| match error {
         ClusterError::Cluster(BrokerError::InvalidConfig(_))
         | ClusterError::Broker { source: BrokerError::InvalidConfig(_), .. } => usage_error(error),
         ClusterError::Broker { source: BrokerError::Bind { .. }, .. } => port_error(&error),
         error => error.into(),
-    })
+    })?;
+    for topic in &args.topics {
+        let (partitions, replicas) = counts(topic);
+        match cluster.create_topic(&topic.name, partitions, replicas).await {
+            Ok(()) | Err(ClusterError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
+            Err(error) => {
+                cluster.shutdown().await?;
+                return Err(topic_error(topic, &error));
+            }
+        }
+    }
+    Ok(cluster)
 }
 
 /// Gives broker 2 the ports after those of broker 1, and so on.

@@ -249,3 +249,42 @@ fn command_02_directory_with_unknown_retention_keeps_everything() {
         &["log.retention.ms=3600000", "offsets.retention.minutes=10080"],
     );
 }
+
+/// Returns the name and the number of partitions of each topic, and the number of replicas of its first partition.
+fn topics_at(sandbox: &Sandbox, bootstrap: &str) -> Vec<(String, usize, usize)> {
+    let metadata = sandbox.ok(&["metadata", "--json", "-b", bootstrap]);
+    let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
+    let length = |list: &serde_json::Value| list.as_array().unwrap().len();
+    let describe = |topic: &serde_json::Value| {
+        let partitions = &topic["partitions"];
+        (topic["topic"].as_str().unwrap().to_owned(), length(partitions), length(&partitions[0]["replicas"]))
+    };
+    metadata["topics"].as_array().unwrap().iter().map(describe).collect()
+}
+
+#[test]
+fn cluster_03_topics_exist_when_the_address_is_printed() {
+    let sandbox = Sandbox::new();
+    // The second start finds the topics.
+    for _ in 0..2 {
+        let mut broker = sandbox.start(&words("broker --port 0 --topic a:3 --topic b -X num.partitions=2"));
+        let topics = topics_at(&sandbox, &broker.first_line());
+        assert_eq!(topics, [("a".to_owned(), 3, 1), ("b".to_owned(), 2, 1)]);
+        broker.signal(Signal::TERM);
+        broker.finish().ok();
+    }
+    let refused = sandbox.run(&words("broker --port 0 --topic c:1:2"));
+    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(1), 0));
+    assert!(refused.stderr.contains("cannot create --topic c: INVALID_REPLICATION_FACTOR"), "{refused:?}");
+}
+
+#[test]
+fn cluster_03_cluster_in_memory_writes_no_file() {
+    let sandbox = Sandbox::new();
+    let mut cluster = sandbox.start(&words("broker --memory --brokers 2 --port 0 --topic a:3:1 --topic b"));
+    let topics = topics_at(&sandbox, &cluster.first_line());
+    assert_eq!(topics, [("a".to_owned(), 3, 1), ("b".to_owned(), 1, 2)]);
+    cluster.signal(Signal::TERM);
+    cluster.finish().ok();
+    assert_eq!(fs::read_dir(sandbox.data().parent().unwrap()).unwrap().count(), 0);
+}
