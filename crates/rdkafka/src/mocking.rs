@@ -112,7 +112,7 @@ impl MockBrokers {
         let changed = metadata.clone();
         let action = InterceptAction::change::<MetadataRequest>(move |response| changed.apply(response));
         self.replace_fault(MockFault::Metadata, |cluster| {
-            cluster.intercept(Intercept::on(ApiKey::Metadata).clients_only(), action)
+            cluster.intercept(Intercept::on(ApiKey::Metadata), action)
         })
     }
 
@@ -211,10 +211,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
                 RDKafkaRespErr::RD_KAFKA_RESP_ERR__TRANSPORT => InterceptAction::disconnect(),
                 _ => InterceptAction::error(ErrorCode(*error as i16)),
             };
-            self.0
-                .cluster
-                .intercept(Intercept::on(ApiKey::from_i16(api.into())?).clients_only().times(1), action)
-                .ok()
+            self.0.cluster.intercept(Intercept::on(ApiKey::from_i16(api.into())?).times(1), action).ok()
         });
         self.0.faults.lock().entry(MockFault::Requests(api.into())).or_default().extend(guards);
         // The oldest intercept applies, so the one that changes all metadata must be the newest.

@@ -1,18 +1,25 @@
 //! The faults of an [`EmbeddedCluster`]. Each call starts a fault and returns a [`FaultGuard`].
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use milena_protocol::ApiKey;
 
 use super::{ClusterError, EmbeddedCluster};
 use crate::BrokerError;
+use crate::faults::journal::Hindrance;
 use crate::faults::{
     FaultGuard, Intercept, InterceptAction, MachineFault, MockedPartition, NetFault, Throttle, Undo,
 };
-use crate::kafka_apis::is_served;
+use crate::kafka_apis::{APIS_WITH_TOPICS, is_served};
 
-/// Faults. Several can be active at the same time; each ends with its guard.
+/// The states of a broker that the journal records like faults. [`EmbeddedCluster::heal`] does not end them.
+pub(super) const KILLED: &str = "kill";
+pub(super) const STOPPED: &str = "stop";
+pub(super) const PAUSED: &str = "pause";
+
+/// Faults. Several can be active at the same time; each ends with its guard. The start and the end of each are lines in the log.
 ///
 /// A fault belongs to the broker's id, not to its process: after a kill and a restart, the broker still has it.
 impl EmbeddedCluster {
@@ -30,7 +37,7 @@ impl EmbeddedCluster {
     /// [`ClusterError::UnknownBroker`].
     pub fn black_hole(&self, id: i32) -> Result<FaultGuard, ClusterError> {
         self.member(id)?;
-        Ok(self.net_fault(format!("black hole {id}"), [NetFault::BlackHole(id)]))
+        Ok(self.net_fault(format!("black hole {id}"), &[id], [NetFault::BlackHole(id)]))
     }
 
     /// Cuts the connection between two brokers: they cannot replicate from each other, and if one is the controller, the other gets no
@@ -41,7 +48,7 @@ impl EmbeddedCluster {
     pub fn partition(&self, a: i32, b: i32) -> Result<FaultGuard, ClusterError> {
         self.two_members(a, b)?;
         let both = [NetFault::OneWay { from: a, to: b }, NetFault::OneWay { from: b, to: a }];
-        Ok(self.net_fault(format!("partition {a} {b}"), both))
+        Ok(self.net_fault(format!("partition {a} {b}"), &[a, b], both))
     }
 
     /// Like [`partition`](Self::partition), but only data from `from` to `to` is lost: requests on connections that `from` has opened, and
@@ -51,7 +58,7 @@ impl EmbeddedCluster {
     /// Like [`partition`](Self::partition).
     pub fn partition_one_way(&self, from: i32, to: i32) -> Result<FaultGuard, ClusterError> {
         self.two_members(from, to)?;
-        Ok(self.net_fault(format!("partition {from} -> {to}"), [NetFault::OneWay { from, to }]))
+        Ok(self.net_fault(format!("partition {from} -> {to}"), &[from, to], [NetFault::OneWay { from, to }]))
     }
 
     /// Cuts a broker off from clients, like in a [`black_hole`](Self::black_hole). The other brokers still reach it, so the cluster does
@@ -61,7 +68,7 @@ impl EmbeddedCluster {
     /// [`ClusterError::UnknownBroker`].
     pub fn partition_clients(&self, id: i32) -> Result<FaultGuard, ClusterError> {
         self.member(id)?;
-        Ok(self.net_fault(format!("partition clients {id}"), [NetFault::Clients(id)]))
+        Ok(self.net_fault(format!("partition clients {id}"), &[id], [NetFault::Clients(id)]))
     }
 
     /// Delays all data that a broker receives, requests and responses. Throughput decreases only for clients that wait for each response,
@@ -71,7 +78,7 @@ impl EmbeddedCluster {
     /// [`ClusterError::UnknownBroker`].
     pub fn delay(&self, id: i32, by: Duration) -> Result<FaultGuard, ClusterError> {
         self.member(id)?;
-        Ok(self.net_fault(format!("delay {id} by {by:?}"), [NetFault::Delay(id, by)]))
+        Ok(self.net_fault(format!("delay {id} by {by:?}"), &[id], [NetFault::Delay(id, by)]))
     }
 
     /// Limits the throughput of a broker, in each direction and for all connections together. The minimum is 1 byte per second.
@@ -81,7 +88,7 @@ impl EmbeddedCluster {
     pub fn throttle(&self, id: i32, bytes_per_second: u64) -> Result<FaultGuard, ClusterError> {
         self.member(id)?;
         let throttle = NetFault::Throttle(id, Arc::new(Throttle::new(bytes_per_second)));
-        Ok(self.net_fault(format!("throttle {id} to {bytes_per_second} B/s"), [throttle]))
+        Ok(self.net_fault(format!("throttle {id} to {bytes_per_second} B/s"), &[id], [throttle]))
     }
 
     /// Makes a broker's disk full, except for the space of files that are deleted from now on.
@@ -135,7 +142,7 @@ impl EmbeddedCluster {
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`]; [`ClusterError::Cluster`] if the brokers do not support the API, the action is for another API, or
-    /// `intercept` is limited to 0 requests.
+    /// `intercept` is limited to 0 requests, to an invalid share, or to a topic that the API cannot select.
     pub fn intercept(
         &self,
         intercept: Intercept,
@@ -144,30 +151,92 @@ impl EmbeddedCluster {
         if let Some(id) = intercept.on_broker() {
             self.member(id)?;
         }
-        if matches!(intercept.api(), ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
-            let reason = format!(
-                "{} requests cannot be intercepted: to make logins fail, change the password",
-                intercept.api()
+        let reason = match intercept.api() {
+            Some(api @ (ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)) => {
+                format!("{api} requests cannot be intercepted: to make logins fail, change the password")
+            }
+            Some(api) if !is_served(api) => {
+                format!("{api} requests cannot be intercepted: embedded brokers do not support this API")
+            }
+            Some(api) if intercept.has_topic() && !APIS_WITH_TOPICS.contains(&api) => {
+                let apis = APIS_WITH_TOPICS.map(ApiKey::name).join(", ");
+                format!("an intercept of {api} cannot select a topic: that works for {apis}")
+            }
+            _ => {
+                let hindrance =
+                    intercept.on_broker().map_or(Hindrance::AllBrokers, |id| Hindrance::Brokers(vec![id]));
+                return self.intercept_as(intercept.describe(&action), hindrance, intercept, action);
+            }
+        };
+        Err(BrokerError::InvalidConfig(reason).into())
+    }
+
+    /// Cuts a client off like a crash of its host: the brokers handle no more requests with this `client.id`, and close none of its
+    /// connections. A request that has already arrived still gets its response.
+    ///
+    /// Its groups notice that when its session times out, or at once after [`expire_client`](Self::expire_client). Give its successor
+    /// another `client.id`.
+    ///
+    /// # Errors
+    /// [`ClusterError::Cluster`] if the id is empty.
+    pub fn cut_client(&self, client_id: &str) -> Result<FaultGuard, ClusterError> {
+        if client_id.is_empty() {
+            return Err(
+                BrokerError::InvalidConfig("the client.id is empty: give the client one".to_owned()).into()
             );
-            return Err(BrokerError::InvalidConfig(reason).into());
         }
-        if !is_served(intercept.api()) {
-            let reason = format!(
-                "{0} requests cannot be intercepted: embedded brokers do not support this API",
-                intercept.api()
-            );
-            return Err(BrokerError::InvalidConfig(reason).into());
-        }
-        let what = format!("{intercept:?}: {action:?}");
+        self.journal.excuse_members(|name| name.id == client_id);
+        let (what, hindrance) = (format!("cut client {client_id}"), Hindrance::Client(client_id.to_owned()));
+        self.intercept_as(
+            what,
+            hindrance,
+            Intercept::on_all_apis().client_id(client_id),
+            InterceptAction::lose_request(),
+        )
+    }
+
+    pub(super) fn intercept_as(
+        &self,
+        what: String,
+        hindrance: Hindrance,
+        intercept: Intercept,
+        action: InterceptAction,
+    ) -> Result<FaultGuard, ClusterError> {
         let begun = self.intercepts.begin(intercept, action);
-        let id = begun.map_err(|error| BrokerError::InvalidConfig(error.to_string()))?;
+        let (id, hits) = begun.map_err(|error| BrokerError::InvalidConfig(error.to_string()))?;
         let intercepts = Arc::downgrade(&self.intercepts);
         let undo: Undo = Box::new(move || {
             if let Some(intercepts) = intercepts.upgrade() {
                 intercepts.end(id);
             }
         });
-        Ok(FaultGuard::new(what, vec![undo]))
+        Ok(self.guard(what, hindrance, vec![undo], Some(hits)))
+    }
+
+    /// Records a fault that has begun in the journal and in the log, and returns its guard.
+    pub(super) fn guard(
+        &self,
+        what: String,
+        hindrance: Hindrance,
+        mut undo: Vec<Undo>,
+        hits: Option<Arc<AtomicU64>>,
+    ) -> FaultGuard {
+        let (number, journal) =
+            (self.journal.begin_fault(what.clone(), hindrance), Arc::downgrade(&self.journal));
+        undo.push(Box::new(move || {
+            if let Some(journal) = journal.upgrade() {
+                journal.end_faults(|active, _| active == number);
+            }
+        }));
+        FaultGuard::new(what, undo, hits)
+    }
+
+    /// Records that a broker is killed, stopped or paused, or with `None` that it runs again.
+    pub(super) fn record_state(&self, id: i32, state: Option<&str>) {
+        self.journal.end_faults(|_, fault| is_state(&fault.what) && fault.hindrance.brokers() == [id]);
+        if let Some(state) = state {
+            self.journal.begin_fault(format!("{state} {id}"), Hindrance::Brokers(vec![id]));
+        }
     }
 
     /// Changes how clients see a partition, for `milena-rdkafka`. It is not part of the API.
@@ -185,6 +254,7 @@ impl EmbeddedCluster {
         self.member(id)?.faults.machine.heal();
         self.network.heal(Some(id));
         self.intercepts.heal(Some(id));
+        self.journal.end_faults(|_, fault| !is_state(&fault.what) && fault.hindrance.brokers().contains(&id));
         Ok(())
     }
 
@@ -195,6 +265,7 @@ impl EmbeddedCluster {
         for member in self.members.values() {
             member.faults.machine.heal();
         }
+        self.journal.end_faults(|_, fault| !is_state(&fault.what));
     }
 
     /// Descriptions of a broker's active faults.
@@ -226,10 +297,15 @@ impl EmbeddedCluster {
                 machine.end(fault);
             }
         });
-        Ok(FaultGuard::new(what, vec![undo]))
+        Ok(self.guard(what, Hindrance::Brokers(vec![id]), vec![undo], None))
     }
 
-    fn net_fault(&self, what: String, faults: impl IntoIterator<Item = NetFault>) -> FaultGuard {
+    fn net_fault(
+        &self,
+        what: String,
+        brokers: &[i32],
+        faults: impl IntoIterator<Item = NetFault>,
+    ) -> FaultGuard {
         let undo = |fault| -> Undo {
             let (id, network) = (self.network.begin(fault), Arc::downgrade(&self.network));
             Box::new(move || {
@@ -238,6 +314,11 @@ impl EmbeddedCluster {
                 }
             })
         };
-        FaultGuard::new(what, faults.into_iter().map(undo).collect())
+        self.guard(what, Hindrance::Brokers(brokers.to_vec()), faults.into_iter().map(undo).collect(), None)
     }
+}
+
+/// Whether a fault in the journal is from [`EmbeddedCluster::record_state`].
+fn is_state(what: &str) -> bool {
+    what.split_once(' ').is_some_and(|(state, _)| [KILLED, STOPPED, PAUSED].contains(&state))
 }

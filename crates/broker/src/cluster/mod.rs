@@ -3,12 +3,16 @@
 mod builder;
 mod error;
 mod faults;
+mod groups;
 mod records;
+mod report;
 mod runtime;
+mod scenario;
 mod secured;
 mod status;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,12 +27,15 @@ use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use self::faults::{KILLED, PAUSED, STOPPED};
 use self::runtime::ClusterRuntime;
+use self::scenario::Plays;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 use crate::control_plane::controller::{Controller, CreateTopic};
 use crate::control_plane::registry::{
     CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryStore, SINGLE_BROKER_REGISTRY_FILE,
 };
+use crate::faults::journal::Journal;
 use crate::faults::{BrokerFaults, ClientTable, FaultyNetwork, Intercepts};
 use crate::node::{BrokerContext, DataDir, RunningBroker};
 use crate::tasks::{TaskGate, random_uuid};
@@ -36,8 +43,15 @@ use crate::{Broker, BrokerConfig, BrokerError, ListenerConfig};
 
 pub use self::builder::EmbeddedClusterBuilder;
 pub use self::error::ClusterError;
-pub use self::records::StoredRecord;
+pub use self::groups::{GroupMemberStatus, GroupOffset, GroupStatus};
+pub use self::records::{NewRecord, StoredRecord};
+pub use self::report::{
+    ClientRate, ClientSummary, Evidence, FaultSpan, Finding, FindingKind, LeaderChange, Report,
+    ReportRequest, Timeline, Verdict,
+};
+pub use self::scenario::{ClientTraffic, Play, PlayedScenario, Program, Scenario, UnknownScenario};
 pub use self::status::{BrokerState, BrokerStatus};
+pub use self::waits::{GroupWait, RecordsWait};
 
 /// Name of a broker's directory in the cluster's directory, followed by the broker id.
 const BROKER_DIR: &str = "broker-";
@@ -87,6 +101,8 @@ pub struct EmbeddedCluster {
     network: Arc<FaultyNetwork>,
     intercepts: Arc<Intercepts>,
     clients: Arc<ClientTable>,
+    journal: Arc<Journal>,
+    plays: Plays,
     secured: Option<SecuredSetup>,
     /// Locks the directory, so that no other cluster can use it.
     data_dir: DataDir,
@@ -154,6 +170,8 @@ impl EmbeddedCluster {
             network: Arc::default(),
             intercepts: Arc::default(),
             clients: Arc::default(),
+            journal: Arc::default(),
+            plays: Plays::default(),
             data_dir,
             runtime,
         };
@@ -162,6 +180,7 @@ impl EmbeddedCluster {
             let _ports = reserve(&mut config).map_err(|source| ClusterError::Broker { id, source })?;
             let faults = BrokerFaults {
                 clients: Arc::clone(&cluster.clients),
+                journal: Arc::clone(&cluster.journal),
                 ..BrokerFaults::new(id, cluster.network.clone(), cluster.intercepts.clone())
             };
             config.file_system = faults.machine.disk.wrap(config.file_system);
@@ -347,7 +366,9 @@ impl EmbeddedCluster {
     /// # Errors
     /// [`ClusterError::UnknownBroker`], [`ClusterError::NotRunning`].
     pub fn kill(&self, id: i32) -> Result<(), ClusterError> {
-        drop(self.remove_running(id)?);
+        let broker = self.remove_running(id)?;
+        self.record_state(id, Some(KILLED));
+        drop(broker);
         Ok(())
     }
 
@@ -357,11 +378,17 @@ impl EmbeddedCluster {
     /// Like [`kill`](Self::kill). [`ClusterError::Broker`] if data could not be flushed; the broker has stopped
     /// anyway.
     pub async fn stop(&self, id: i32) -> Result<(), ClusterError> {
+        self.stop_broker(id, true).await
+    }
+
+    /// The end of the whole cluster is no fault.
+    async fn stop_broker(&self, id: i32, is_fault: bool) -> Result<(), ClusterError> {
         let _lifecycle_lock = self.member(id)?.lifecycle_lock.lock().await;
-        self.runtime
-            .run(self.remove_running(id)?.shutdown())
-            .await
-            .map_err(|source| ClusterError::Broker { id, source })
+        let broker = self.remove_running(id)?;
+        if is_fault {
+            self.record_state(id, Some(STOPPED));
+        }
+        self.runtime.run(broker.shutdown()).await.map_err(|source| ClusterError::Broker { id, source })
     }
 
     /// Starts a broker that was killed or stopped, with the same data and ports. When this returns, the broker accepts requests; the
@@ -382,6 +409,7 @@ impl EmbeddedCluster {
         }
         let broker = self.start_broker(config.clone(), faults.clone()).await?;
         self.brokers.lock().insert(id, broker);
+        self.record_state(id, None);
         Ok(())
     }
 
@@ -393,7 +421,7 @@ impl EmbeddedCluster {
     /// # Errors
     /// Like [`kill`](Self::kill).
     pub fn pause(&self, id: i32) -> Result<(), ClusterError> {
-        self.with_gate(id, TaskGate::close)
+        self.with_gate(id, TaskGate::close).map(|()| self.record_state(id, Some(PAUSED)))
     }
 
     /// Resumes a paused broker.
@@ -401,7 +429,7 @@ impl EmbeddedCluster {
     /// # Errors
     /// Like [`kill`](Self::kill).
     pub fn resume(&self, id: i32) -> Result<(), ClusterError> {
-        self.with_gate(id, TaskGate::open)
+        self.with_gate(id, TaskGate::open).map(|()| self.record_state(id, None))
     }
 
     /// Waits up to 30 s until `condition` returns true. `what` names the expected state for the error, for example `wait("a full ISR",
@@ -435,7 +463,7 @@ impl EmbeddedCluster {
             let (running, controller) = (self.running(), self.controller());
             let next = running.iter().find(|id| Some(**id) != controller).or(running.first());
             let Some(id) = next else { return outcome };
-            let stopped = self.stop(*id).await;
+            let stopped = self.stop_broker(*id, false).await;
             outcome = outcome.and(stopped);
         }
     }

@@ -1,20 +1,54 @@
-//! Reads the records of a topic from the logs of its leaders, so that a test needs no consumer.
+//! Reads and writes the records of a topic in the logs of its leaders, so that a test needs no client for that.
 
 use std::error::Error;
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::records::{Headers, Record, RecordBatches};
+use milena_protocol::ErrorCode;
+use milena_protocol::records::{
+    BatchBuilder, BatchHeader, Header, Headers, Record, RecordBatch, RecordBatches, Seal,
+};
+use milena_storage::{AbortedTxn, AppendOrigin};
+use tokio::time::{sleep, timeout};
 
-use super::{ClusterError, EmbeddedCluster, is_unavailable};
+use super::{ClusterError, EmbeddedCluster, POLL_INTERVAL, WAIT_TIMEOUT, is_unavailable};
 use crate::BrokerError;
-use crate::replica_manager::Partition;
-use crate::tasks::blocking;
+use crate::faults::journal::{JournalPartition, SeenAppend};
+use crate::metadata_cache::is_internal_topic;
+use crate::replica_manager::{AppendRejection, Appended, LeaderAppend, Partition, PartitionView};
+use crate::tasks::{Clock, MAX_TIMEOUT, blocking};
 
 /// The number of bytes in one read from a log.
 const READ_BYTES: usize = 4 << 20;
 /// The maximum size of a decompressed batch. Brokers refuse larger ones.
-const MAX_BATCH_INFLATED: usize = 256 << 20;
+pub(super) const MAX_BATCH_INFLATED: usize = 256 << 20;
+/// The errors of an append that end with a new leader, or when replicas return.
+const PASSING_ERRORS: [ErrorCode; 3] =
+    [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::KAFKA_STORAGE_ERROR];
+
+pub(super) type ReadResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
+
+/// A record for [`EmbeddedCluster::produce`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NewRecord {
+    /// The key. It can be null.
+    pub key: Option<Bytes>,
+    /// The value. It can be null (a tombstone).
+    pub value: Option<Bytes>,
+    /// The headers.
+    pub headers: Vec<(String, Option<Bytes>)>,
+    /// Milliseconds since the epoch; `None` for now.
+    pub timestamp: Option<i64>,
+}
+
+impl NewRecord {
+    /// Creates a record with a key and a value.
+    pub fn new(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
+        Self { key: Some(key.into()), value: Some(value.into()), ..Self::default() }
+    }
+}
 
 /// A record in a partition's log. See [`EmbeddedCluster::records`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,27 +89,196 @@ impl EmbeddedCluster {
     /// # Errors
     /// [`ClusterError::UnknownTopic`], [`ClusterError::UnreadableLog`], and [`ClusterError::TimedOut`] if a partition has no leader for 30 s.
     pub async fn records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
-        let count = self.registry.cluster_state().topics.get(topic).map(|topic| topic.partitions.len());
-        let count = count.ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
-        let mut records = Vec::new();
-        for partition in (0..).take(count) {
-            let leader = loop {
-                if let Some(leader) = self.leader_replica(topic, partition) {
-                    break leader;
+        self.read_topic(topic, false).await
+    }
+
+    /// Like [`records`](Self::records), but only those that a consumer with `isolation.level=read_committed` gets.
+    ///
+    /// # Errors
+    /// Like [`records`](Self::records).
+    pub async fn committed_records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
+        self.read_topic(topic, true).await
+    }
+
+    /// The number of partitions of a topic; `None` if it does not exist.
+    pub fn partition_count(&self, topic: &str) -> Option<i32> {
+        i32::try_from(self.registry.cluster_state().topics.get(topic)?.partitions.len()).ok()
+    }
+
+    /// Appends records to a partition as one batch, and returns the offset of the first one when all in-sync replicas have them.
+    ///
+    /// It needs no connection, so faults for clients do not affect it. If the leader changes meanwhile, the records are still written
+    /// exactly once. After an error, or if the future is dropped, they may have been written.
+    ///
+    /// # Errors
+    /// [`ClusterError::UnknownTopic`]; [`ClusterError::Refused`] for an unknown partition, no records, or records that the topic does not
+    /// accept; [`ClusterError::TimedOut`] if the partition has no leader or too few in-sync replicas for 30 s.
+    pub async fn produce(
+        &self,
+        topic: &str,
+        partition: i32,
+        records: &[NewRecord],
+    ) -> Result<i64, ClusterError> {
+        self.produce_within(topic, partition, records, WAIT_TIMEOUT).await
+    }
+
+    /// Like [`produce`](Self::produce), with another timeout.
+    ///
+    /// # Errors
+    /// Like [`produce`](Self::produce).
+    pub async fn produce_within(
+        &self,
+        topic: &str,
+        partition: i32,
+        records: &[NewRecord],
+        waited: Duration,
+    ) -> Result<i64, ClusterError> {
+        let count =
+            self.partition_count(topic).ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+        let refused = |code, message| Err(ClusterError::Refused { code, message });
+        if !(0..count).contains(&partition) {
+            let message = format!("topic {topic} has no partition {partition}: use 0 to {}", count - 1);
+            return refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
+        }
+        if is_internal_topic(topic) {
+            return refused(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("only brokers write to {topic}"));
+        }
+        if records.is_empty() {
+            return refused(ErrorCode::INVALID_RECORD, "no records: pass at least one".to_owned());
+        }
+        let writing = async {
+            timeout(waited.min(MAX_TIMEOUT), self.write_once(topic, partition, encode(records))).await
+        };
+        self.runtime.run(writing).await.unwrap_or_else(|_| {
+            let what = format!("a leader of {topic}-{partition} with enough in-sync replicas");
+            Err(ClusterError::TimedOut { what, waited })
+        })
+    }
+
+    async fn write_once(&self, topic: &str, partition: i32, batch: Bytes) -> Result<i64, ClusterError> {
+        let mut appended: Option<SeenAppend> = None;
+        loop {
+            if let Some(leader) = self.leader_replica(topic, partition) {
+                let is_in_log = |append: &&SeenAppend| {
+                    *append.offsets.end() < leader.reader().log_end_offset()
+                        && append.epochs.contains(&leader.epoch_for_offset(*append.offsets.start()))
+                };
+                match appended.as_ref().filter(is_in_log).map(|append| append.offsets.clone()) {
+                    Some(offsets) if leader.high_watermark() > *offsets.end() => return Ok(*offsets.start()),
+                    Some(_) => {}
+                    None => appended = self.append(&leader, batch.clone()).await?.or(appended),
                 }
-                let what = format!("a leader of {topic}-{partition}");
-                self.wait(&what, |cluster| cluster.leader_replica(topic, partition).is_some()).await?;
-            };
-            let read = self.runtime.run(blocking(move || read_log(&leader, partition)));
-            let unreadable =
-                |source| ClusterError::UnreadableLog { topic: topic.to_owned(), partition, source };
-            records.extend(read.await.map_err(|_| BrokerError::Cancelled)?.map_err(unreadable)?);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns `None` after an error that may pass.
+    async fn append(
+        &self,
+        leader: &Arc<Partition>,
+        records: Bytes,
+    ) -> Result<Option<SeenAppend>, ClusterError> {
+        let id = leader.leader().0;
+        let Some(broker) = self.available_broker(id) else { return Ok(None) };
+        let (now_ms, now) = (broker.clock.now_ms(), broker.replica_manager.now());
+        let origin = AppendOrigin::Client;
+        let append =
+            LeaderAppend { records, origin, check: None, led_since: None, acks_all: true, now_ms, now };
+        let Appended { info, led_since } = match leader.append(append).await {
+            Ok(appended) => appended,
+            Err(rejection) if PASSING_ERRORS.contains(&rejection.code) => return Ok(None),
+            Err(AppendRejection { code, message, .. }) => {
+                let message =
+                    message.unwrap_or_else(|| format!("{} does not accept the records", leader.name()));
+                return Err(ClusterError::Refused { code, message });
+            }
+        };
+        let seen = SeenAppend {
+            partition: JournalPartition { topic: leader.topic_id(), number: leader.name().partition },
+            offsets: info.first_offset..=info.last_offset,
+            epochs: led_since..=leader.leader_epoch(),
+            acks: -1,
+            producer_id: -1,
+            is_transactional: false,
+            is_duplicate: false,
+            created_at_unix_ms: now_ms,
+            is_acknowledged: false,
+        };
+        self.journal.record_own_append(id, seen.clone());
+        Ok(Some(seen))
+    }
+
+    async fn read_topic(&self, topic: &str, is_committed: bool) -> Result<Vec<StoredRecord>, ClusterError> {
+        let count =
+            self.partition_count(topic).ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+        let mut records = Vec::new();
+        for partition in 0..count {
+            let read = move |view: &PartitionView<'_>| read_records(view, partition, is_committed);
+            records.extend(self.read_partition(topic, partition, read).await?);
         }
         Ok(records)
     }
 
+    /// Returns the high watermark, and whether only markers and aborted records lie between `offset` and it.
+    pub(super) async fn check_rest(
+        &self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Result<(i64, bool), ClusterError> {
+        let read = move |view: &PartitionView<'_>| {
+            let offsets = offset.max(view.log.log_start_offset())..view.high_watermark;
+            let (aborted, mut is_empty) = (view.log.aborted_transactions(offsets.start, offsets.end), true);
+            read_batches(view, offsets, &mut |batch| {
+                is_empty = batch.is_control() || is_aborted(batch.header(), &aborted);
+                Ok(is_empty)
+            })?;
+            Ok((view.high_watermark, is_empty))
+        };
+        self.read_partition(topic, partition, read).await
+    }
+
+    /// Whether a topic has records of open or aborted transactions.
+    pub(super) fn has_uncommitted_records(&self, topic: &str) -> bool {
+        let partitions = 0..self.partition_count(topic).unwrap_or(0);
+        partitions.filter_map(|partition| self.leader_replica(topic, partition)).any(|leader| {
+            let view = leader.view();
+            view.last_stable_offset < view.high_watermark
+                || !view.log.aborted_transactions(0, view.high_watermark).is_empty()
+        })
+    }
+
+    /// Waits for the leader, and passes its log to `read` on a blocking thread. Repeats that if the leader changes meanwhile.
+    pub(super) async fn read_partition<T: Send + 'static>(
+        &self,
+        topic: &str,
+        partition: i32,
+        read: impl Fn(&PartitionView<'_>) -> ReadResult<T> + Copy + Send + 'static,
+    ) -> Result<T, ClusterError> {
+        loop {
+            let Some(leader) = self.leader_replica(topic, partition) else {
+                let what = format!("a leader of {topic}-{partition}");
+                self.wait(&what, |cluster| cluster.leader_replica(topic, partition).is_some()).await?;
+                continue;
+            };
+            let reading = blocking(move || {
+                let view = leader.view();
+                let result = read(&view);
+                view.check().is_ok().then_some(result)
+            });
+            if let Some(result) = self.runtime.run(reading).await.map_err(|_| BrokerError::Cancelled)? {
+                return result.map_err(|source| ClusterError::UnreadableLog {
+                    topic: topic.to_owned(),
+                    partition,
+                    source,
+                });
+            }
+        }
+    }
+
     /// Returns the leader's replica, once its high watermark includes the records that former leaders have acknowledged.
-    fn leader_replica(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
+    pub(super) fn leader_replica(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
         let leader = self.leader(topic, partition)?;
         let context = Arc::clone(self.brokers.lock().get(&leader)?.context());
         let replica = context.replica_manager.partition(topic, partition).ok()?;
@@ -84,11 +287,23 @@ impl EmbeddedCluster {
     }
 }
 
-/// Reads a log from its start to its high watermark. Blocking.
-fn read_log(replica: &Partition, partition: i32) -> Result<Vec<StoredRecord>, Box<dyn Error + Send + Sync>> {
-    let view = replica.view();
-    let (start, end) = (view.log.log_start_offset(), view.high_watermark);
-    let (mut next_offset, mut records) = (start, Vec::new());
+fn encode(records: &[NewRecord]) -> Bytes {
+    let (mut batch, now_ms) = (BatchBuilder::new(Vec::new()), Clock::default().now_ms());
+    for NewRecord { key, value, headers, timestamp } in records {
+        let headers: Vec<_> =
+            headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+        batch.append(timestamp.unwrap_or(now_ms), key.as_deref(), value.as_deref(), &headers);
+    }
+    batch.seal(Seal::default()).into()
+}
+
+/// Passes the batches at `offsets` to `visit`, until it returns false. Blocking.
+pub(super) fn read_batches(
+    view: &PartitionView<'_>,
+    offsets: Range<i64>,
+    visit: &mut dyn FnMut(&RecordBatch) -> ReadResult<bool>,
+) -> ReadResult<()> {
+    let Range { start: mut next_offset, end } = offsets;
     while next_offset < end {
         let read = view.log.read(next_offset, READ_BYTES, end, true)?;
         if read.next_offset <= next_offset {
@@ -96,19 +311,45 @@ fn read_log(replica: &Partition, partition: i32) -> Result<Vec<StoredRecord>, Bo
         }
         next_offset = read.next_offset;
         for batch in RecordBatches::new(read.records) {
-            let batch = batch?;
-            if batch.is_control() {
-                continue;
-            }
-            for record in batch.records(MAX_BATCH_INFLATED)? {
-                let Record { offset, timestamp, key, value, headers } = record?;
-                // After DeleteRecords, the log can start inside of a batch.
-                if offset >= start {
-                    records.push(StoredRecord { partition, offset, timestamp, key, value, headers });
-                }
+            if !visit(&batch?)? {
+                return Ok(());
             }
         }
     }
-    view.check().map_err(|_| "the leader changed during the read: try again")?;
+    Ok(())
+}
+
+fn is_aborted(header: &BatchHeader, aborted: &[AbortedTxn]) -> bool {
+    let contains = |txn: &AbortedTxn| {
+        txn.producer_id == header.producer_id
+            && (txn.first_offset..txn.last_offset).contains(&header.base_offset)
+    };
+    header.attributes.is_transactional() && aborted.iter().any(contains)
+}
+
+/// Reads a log from its start to its high watermark, or only its committed records. Blocking.
+fn read_records(
+    view: &PartitionView<'_>,
+    partition: i32,
+    is_committed: bool,
+) -> ReadResult<Vec<StoredRecord>> {
+    let (start, mut records) = (view.log.log_start_offset(), Vec::new());
+    let (end, aborted) = match is_committed {
+        true => (view.last_stable_offset, view.log.aborted_transactions(start, view.last_stable_offset)),
+        false => (view.high_watermark, Vec::new()),
+    };
+    read_batches(view, start..end, &mut |batch| {
+        if batch.is_control() || is_aborted(batch.header(), &aborted) {
+            return Ok(true);
+        }
+        for record in batch.records(MAX_BATCH_INFLATED)? {
+            let Record { offset, timestamp, key, value, headers } = record?;
+            // After DeleteRecords, the log can start inside of a batch.
+            if offset >= start {
+                records.push(StoredRecord { partition, offset, timestamp, key, value, headers });
+            }
+        }
+        Ok(true)
+    })?;
     Ok(records)
 }

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -22,7 +22,22 @@ pub(crate) const BROKER_CLIENT_ID: &str = "milena-broker";
 /// Size of the length field before a frame.
 const LENGTH_PREFIX: usize = 4;
 
-/// Selects requests of one API, from clients and other brokers.
+/// The APIs that only brokers send to each other. Other APIs spare the brokers unless the intercept includes them.
+const APIS_OF_BROKERS: [ApiKey; 11] = [
+    ApiKey::LeaderAndIsr,
+    ApiKey::StopReplica,
+    ApiKey::UpdateMetadata,
+    ApiKey::ControlledShutdown,
+    ApiKey::AlterPartition,
+    ApiKey::WriteTxnMarkers,
+    ApiKey::InitializeShareGroupState,
+    ApiKey::ReadShareGroupState,
+    ApiKey::WriteShareGroupState,
+    ApiKey::DeleteShareGroupState,
+    ApiKey::ReadShareGroupStateSummary,
+];
+
+/// Selects requests of one API. [`FaultGuard::hits`](crate::FaultGuard::hits) counts them.
 ///
 /// ```
 /// use milena_broker::{Intercept, InterceptAction};
@@ -34,17 +49,33 @@ const LENGTH_PREFIX: usize = 4;
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Intercept {
-    api: ApiKey,
+    /// `None` for all APIs.
+    api: Option<ApiKey>,
     client_id: Option<String>,
-    is_for_clients: bool,
+    includes_brokers: bool,
+    topic: Option<String>,
+    share: f64,
     broker: Option<i32>,
     times: Option<u64>,
 }
 
 impl Intercept {
-    /// Selects all requests of this API, from all clients and to all brokers.
+    /// Selects all requests of this API, from all clients and to all brokers. It spares the requests between brokers, such as the fetches
+    /// of followers, unless only brokers use the API.
     pub fn on(api: ApiKey) -> Self {
-        Self { api, client_id: None, is_for_clients: false, broker: None, times: None }
+        Self { api: Some(api), includes_brokers: APIS_OF_BROKERS.contains(&api), ..Self::on_all_apis() }
+    }
+
+    pub(crate) fn on_all_apis() -> Self {
+        Self {
+            api: None,
+            client_id: None,
+            includes_brokers: false,
+            topic: None,
+            share: 1.0,
+            broker: None,
+            times: None,
+        }
     }
 
     /// Selects only requests with this `client.id`. Brokers use `milena-broker`, except in WriteTxnMarkers.
@@ -53,9 +84,24 @@ impl Intercept {
         self
     }
 
-    /// Leaves out the requests of other brokers, such as the fetches of followers.
-    pub fn clients_only(mut self) -> Self {
-        self.is_for_clients = true;
+    /// Includes the requests of other brokers, such as the fetches of followers.
+    pub fn with_brokers(mut self) -> Self {
+        self.includes_brokers = true;
+        self
+    }
+
+    /// Selects only requests that name this topic. The action applies to the whole request, also to its other topics.
+    ///
+    /// For Produce, Fetch, ListOffsets, Metadata, OffsetCommit and TxnOffsetCommit. A fetch in a session names only the partitions whose
+    /// position has changed.
+    pub fn topic(mut self, name: impl Into<String>) -> Self {
+        self.topic = Some(name.into());
+        self
+    }
+
+    /// Selects only a share of the requests, above 0 and up to 1. They are spread evenly: 0.25 selects each fourth request.
+    pub fn share(mut self, share: f64) -> Self {
+        self.share = share;
         self
     }
 
@@ -71,8 +117,26 @@ impl Intercept {
         self
     }
 
-    pub(crate) fn api(&self) -> ApiKey {
+    pub(crate) fn api(&self) -> Option<ApiKey> {
         self.api
+    }
+
+    pub(crate) fn has_topic(&self) -> bool {
+        self.topic.is_some()
+    }
+
+    /// Describes the intercept with its action, for the log.
+    pub(crate) fn describe(&self, action: &InterceptAction) -> String {
+        let parts = [
+            Some(format!("intercept {}", self.api.map_or("all requests", ApiKey::name))),
+            self.client_id.as_ref().map(|id| format!(" of {id}")),
+            self.topic.as_ref().map(|topic| format!(" for {topic}")),
+            self.broker.map(|id| format!(" on broker {id}")),
+            (self.share < 1.0).then(|| format!(", a share of {}", self.share)),
+            self.times.map(|times| format!(", the first {times}")),
+            Some(format!(": {:?}", action.0)),
+        ];
+        parts.into_iter().flatten().collect()
     }
 
     /// The id of the selected broker, if only one is selected.
@@ -80,13 +144,23 @@ impl Intercept {
         self.broker
     }
 
-    fn matches(&self, broker: i32, api: ApiKey, client_id: Option<&str>) -> bool {
-        self.api == api
-            && self.broker.is_none_or(|id| id == broker)
-            && self.client_id.as_deref().is_none_or(|id| Some(id) == client_id)
-            && !(self.is_for_clients && client_id == Some(BROKER_CLIENT_ID))
+    fn matches(&self, request: &SelectedRequest<'_>) -> bool {
+        self.api.is_none_or(|api| api == request.api)
+            && self.broker.is_none_or(|id| id == request.broker)
+            && self.client_id.as_deref().is_none_or(|id| id == request.client_id)
+            && (self.includes_brokers || !request.is_from_broker)
             && self.times != Some(0)
+            && self.topic.as_deref().is_none_or(request.names_topic)
     }
+}
+
+/// What an intercept can select a request by.
+pub(crate) struct SelectedRequest<'a> {
+    pub(crate) broker: i32,
+    pub(crate) api: ApiKey,
+    pub(crate) client_id: &'a str,
+    pub(crate) is_from_broker: bool,
+    pub(crate) names_topic: &'a dyn Fn(&str) -> bool,
 }
 
 /// What happens to an intercepted request.
@@ -101,6 +175,7 @@ pub(crate) enum Action {
     LoseRequest,
     LoseResponse,
     Disconnect,
+    DisconnectAfterHandling,
     /// Does not handle the request. Creates the response from it.
     Respond(ApiKey, MakeResponse),
     /// Handles the request, and changes the response.
@@ -115,6 +190,7 @@ impl fmt::Debug for Action {
             Self::LoseRequest => f.write_str("lose the request"),
             Self::LoseResponse => f.write_str("lose the response"),
             Self::Disconnect => f.write_str("disconnect"),
+            Self::DisconnectAfterHandling => f.write_str("disconnect before the response"),
             Self::Respond(..) => f.write_str("replace the response"),
             Self::Change(..) => f.write_str("change the response"),
         }
@@ -155,6 +231,12 @@ impl InterceptAction {
         Self(Action::Disconnect)
     }
 
+    /// Handles the request, and closes the connection instead of sending the response.
+    #[must_use]
+    pub fn disconnect_after_handling() -> Self {
+        Self(Action::DisconnectAfterHandling)
+    }
+
     /// Responds with the result of `response`, without handling the request. A produce request with acks=0 gets no response.
     #[must_use]
     pub fn respond<R: Request>(response: impl Fn(&R) -> R::Response + Send + Sync + 'static) -> Self {
@@ -190,6 +272,8 @@ pub(crate) enum InvalidIntercept {
     OtherApi { action: &'static str, api: &'static str },
     #[error("an intercept of the first 0 requests has no effect: use 1 or more")]
     NoTimes,
+    #[error("invalid share {0} of the requests: use more than 0, up to 1")]
+    Share(f64),
 }
 
 /// The intercepts of a cluster.
@@ -208,6 +292,26 @@ struct ActiveIntercept {
     action: Action,
     /// Closed when the intercept ends.
     ended: watch::Sender<()>,
+    /// The number of requests that matched, including those outside of the share.
+    matched: u32,
+    hits: Arc<AtomicU64>,
+}
+
+impl ActiveIntercept {
+    /// Whether the intercept applies to a request.
+    fn take(&mut self, request: &SelectedRequest<'_>) -> bool {
+        if !self.intercept.matches(request) {
+            return false;
+        }
+        let due = |matched: u32| (f64::from(matched) * self.intercept.share).floor();
+        self.matched = self.matched.checked_add(1).unwrap_or(1);
+        if due(self.matched) <= due(self.matched - 1) {
+            return false;
+        }
+        self.intercept.times = self.intercept.times.map(|times| times - 1);
+        self.hits.fetch_add(1, Ordering::Relaxed);
+        true
+    }
 }
 
 /// The action for an intercepted request.
@@ -229,23 +333,29 @@ impl Intercepts {
         &self,
         intercept: Intercept,
         action: InterceptAction,
-    ) -> Result<FaultId, InvalidIntercept> {
-        let api = intercept.api;
-        if let Some(other) = action.api().filter(|other| *other != api) {
+    ) -> Result<(FaultId, Arc<AtomicU64>), InvalidIntercept> {
+        if let Some((other, api)) = action.api().zip(intercept.api).filter(|(other, api)| other != api) {
             return Err(InvalidIntercept::OtherApi { action: other.name(), api: api.name() });
         }
         if intercept.times == Some(0) {
             return Err(InvalidIntercept::NoTimes);
         }
-        let what = format!("intercepts {}: {:?}", api.name(), action.0);
+        if !(intercept.share > 0.0 && intercept.share <= 1.0) {
+            return Err(InvalidIntercept::Share(intercept.share));
+        }
+        let what = match (intercept.api, &intercept.client_id) {
+            (Some(api), _) => format!("intercepts {}: {:?}", api.name(), action.0),
+            (None, id) => format!("cuts the client {}", id.as_deref().unwrap_or_default()),
+        };
+        let (hits, ended) = (Arc::<AtomicU64>::default(), watch::Sender::new(()));
         let (last, entries) = &mut *self.state.lock();
         *last += 1;
         entries.insert(
             *last,
-            ActiveIntercept { intercept, what, action: action.0, ended: watch::Sender::new(()) },
+            ActiveIntercept { intercept, what, action: action.0, ended, matched: 0, hits: Arc::clone(&hits) },
         );
         self.any.store(true, Ordering::Release);
-        Ok(*last)
+        Ok((*last, hits))
     }
 
     pub(crate) fn end(&self, id: FaultId) {
@@ -281,13 +391,12 @@ impl Intercepts {
     }
 
     /// Returns the action of the oldest intercept that matches a request.
-    pub(crate) fn intercept(&self, broker: i32, api: ApiKey, client_id: Option<&str>) -> Option<Intercepted> {
+    pub(crate) fn intercept(&self, request: &SelectedRequest<'_>) -> Option<Intercepted> {
         if !self.any.load(Ordering::Acquire) {
             return None;
         }
         let (_, entries) = &mut *self.state.lock();
-        let entry = entries.values_mut().find(|entry| entry.intercept.matches(broker, api, client_id))?;
-        entry.intercept.times = entry.intercept.times.map(|times| times - 1);
+        let entry = entries.values_mut().find_map(|entry| entry.take(request).then_some(entry))?;
         Some(Intercepted { action: entry.action.clone(), ended: entry.ended.subscribe() })
     }
 }
@@ -332,7 +441,7 @@ fn to_string_error(error: impl fmt::Display) -> String {
     error.to_string()
 }
 
-/// How the brokers present a partition to producers and consumers. Replication does not change.
+/// How the brokers present a partition to producers and consumers.
 ///
 /// These are the states of librdkafka's mock cluster that real replicas cannot have on demand.
 #[derive(Debug, Clone, Copy, Default)]
@@ -345,6 +454,8 @@ pub struct MockedPartition {
     pub follower_start: Option<i64>,
     /// The limit for the high watermark of followers.
     pub follower_end: Option<i64>,
+    /// The broker that sends no records to its followers, for a scenario.
+    pub unreplicated_on: Option<i32>,
 }
 
 /// A cluster without mocked partitions takes no lock.

@@ -1,10 +1,11 @@
 //! The faults of an [`EmbeddedCluster`](crate::EmbeddedCluster).
 //!
 //! Start with [`BrokerFaults`]. A fault affects the network, the machine (disk and clock) or single requests, until its [`FaultGuard`] is
-//! dropped.
+//! dropped. The [`Journal`] records the faults, and what the clients did meanwhile.
 
 mod client_activity;
 mod intercept;
+pub(crate) mod journal;
 mod machine;
 mod network;
 mod stream;
@@ -14,23 +15,25 @@ mod tests;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::{fmt, io};
 
 use tokio::net::TcpStream;
 
+use self::journal::Journal;
 use self::network::{Direction, Link};
 use self::stream::LinkState;
 
 pub use self::client_activity::ClientStatus;
 pub(crate) use self::client_activity::{ClientActivity, ClientTable};
 pub(crate) use self::intercept::{
-    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts,
+    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts, SelectedRequest,
 };
 pub use self::intercept::{Intercept, InterceptAction, MockedPartition};
 pub(crate) use self::machine::{BrokerMachine, MachineFault};
 pub(crate) use self::network::{FaultyNetwork, NetFault, Throttle};
-pub(crate) use self::stream::{FaultyListener, FaultyStream};
+pub(crate) use self::stream::{CutProbe, FaultyListener, FaultyStream};
 
 /// The faults of one broker. They stay when the broker restarts.
 #[derive(Debug, Clone)]
@@ -39,12 +42,19 @@ pub(crate) struct BrokerFaults {
     pub(crate) machine: Arc<BrokerMachine>,
     pub(crate) intercepts: Arc<Intercepts>,
     pub(crate) clients: Arc<ClientTable>,
+    pub(crate) journal: Arc<Journal>,
 }
 
 impl BrokerFaults {
     /// Creates the faults of a broker in this network.
     pub(crate) fn new(broker: i32, network: Arc<FaultyNetwork>, intercepts: Arc<Intercepts>) -> Self {
-        Self { host: Host { broker, network }, machine: Arc::default(), intercepts, clients: Arc::default() }
+        Self {
+            host: Host { broker, network },
+            machine: Arc::default(),
+            intercepts,
+            clients: Arc::default(),
+            journal: Arc::default(),
+        }
     }
 
     /// Creates a broker without faults in its own network.
@@ -114,6 +124,7 @@ pub(crate) type Undo = Box<dyn FnOnce() + Send + Sync>;
 pub struct FaultGuard {
     what: String,
     undo: Vec<Undo>,
+    hits: Option<Arc<AtomicU64>>,
 }
 
 impl fmt::Debug for FaultGuard {
@@ -123,8 +134,20 @@ impl fmt::Debug for FaultGuard {
 }
 
 impl FaultGuard {
-    pub(crate) fn new(what: String, undo: Vec<Undo>) -> Self {
-        Self { what, undo }
+    pub(crate) fn new(what: String, undo: Vec<Undo>, hits: Option<Arc<AtomicU64>>) -> Self {
+        Self { what, undo, hits }
+    }
+
+    /// Describes the fault, like its line in the log.
+    #[must_use]
+    pub fn description(&self) -> &str {
+        &self.what
+    }
+
+    /// The number of requests that an intercept or a cut of a client has hit so far. `None` for other faults.
+    #[must_use]
+    pub fn hits(&self) -> Option<u64> {
+        self.hits.as_ref().map(|hits| hits.load(Ordering::Relaxed))
     }
 
     /// Ends the fault, like dropping the guard.

@@ -160,6 +160,11 @@ impl FaultyNetwork {
         response
     }
 
+    /// Whether a fault cuts a connection in any direction.
+    pub(super) fn is_silent(&self, link: Link) -> bool {
+        is_silent(&self.state.lock(), link)
+    }
+
     pub(super) fn new_link(&self) -> LinkId {
         self.next_link.fetch_add(1, Ordering::Relaxed)
     }

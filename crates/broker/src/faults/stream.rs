@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpStream, tcp};
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -30,13 +30,25 @@ pub(super) struct LinkState {
     version: u64,
     effect: FaultEffect,
     has_waited: bool,
+    /// The version of the faults at the last write.
+    written_version: u64,
     timer: Timer,
 }
 
 impl LinkState {
     pub(super) fn new(network: Arc<FaultyNetwork>, id: LinkId, link: Link, direction: Direction) -> Self {
         let (version, effect) = network.effect(link, direction);
-        Self { network, id, link, direction, version, effect, has_waited: false, timer: Timer::default() }
+        Self {
+            network,
+            id,
+            link,
+            direction,
+            version,
+            effect,
+            has_waited: false,
+            written_version: version,
+            timer: Timer::default(),
+        }
     }
 
     fn current_effect(&mut self) -> &FaultEffect {
@@ -95,12 +107,19 @@ impl LinkState {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let socket = Pin::new(socket);
-        if self.has_no_effect() {
-            return socket.poll_write_vectored(context, slices);
-        }
         if self.is_cut_off(context) {
             return Poll::Pending;
+        }
+        // A peer that gave up during a fault has closed its socket. The first write would still succeed, and count as delivered.
+        if std::mem::replace(&mut self.written_version, self.version) != self.version
+            && let Poll::Ready(Ok(ready)) = pin!(socket.ready(Interest::READABLE)).poll(context)
+            && ready.is_read_closed()
+        {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        }
+        let socket = Pin::new(socket);
+        if self.effect.has_no_effect() {
+            return socket.poll_write_vectored(context, slices);
         }
         let allowance = ready!(self.poll_allowance(context));
         let Some(first) = slices.iter().find(|slice| !slice.is_empty()) else { return Poll::Ready(Ok(0)) };
@@ -168,6 +187,10 @@ impl FaultyStream {
         self.socket.as_ref().ok_or(io::ErrorKind::NotConnected)?.local_addr()
     }
 
+    pub(crate) fn cut_probe(&self) -> CutProbe {
+        CutProbe { network: Arc::clone(&self.outbound.network), link: self.outbound.link }
+    }
+
     /// Splits the connection for reading and writing. `None` only while it is being dropped.
     pub(crate) fn split(&mut self) -> Option<(ReadHalf<'_>, WriteHalf<'_>)> {
         let (read, write) = self.socket.as_mut()?.split();
@@ -181,6 +204,19 @@ impl Drop for FaultyStream {
         if let Some(socket) = self.socket.take() {
             self.outbound.network.close_connection(self.outbound.link, socket);
         }
+    }
+}
+
+/// Tells whether a fault cuts a connection, while its halves are borrowed.
+#[derive(Debug)]
+pub(crate) struct CutProbe {
+    network: Arc<FaultyNetwork>,
+    link: Link,
+}
+
+impl CutProbe {
+    pub(crate) fn is_cut(&self) -> bool {
+        self.network.is_silent(self.link)
     }
 }
 

@@ -22,6 +22,7 @@ use milena_protocol::messages::fetch_response::{
     AbortedTransaction, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
 use milena_protocol::messages::{FetchRequest, FetchResponse, FetchableTopicResponse};
+use milena_protocol::records::RecordBatches;
 use milena_protocol::{ErrorCode, Frame, Uuid};
 use milena_security::acl::AclOperation;
 use milena_storage::{FetchData, LogView, StorageError};
@@ -32,6 +33,7 @@ use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::{QuotaType, ReplicaSelector};
 use crate::faults::MockedPartition;
+use crate::faults::journal::{Deed, JournalPartition, SeenFetch, Witness};
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
 use crate::replica_manager::fetch_session::{
@@ -106,6 +108,7 @@ async fn respond(
     }
     session.partitions.set_rights_version(fetch.rights.version());
     let result = fetch.wait_and_read(&mut session.partitions, deadline).await?;
+    fetch.record_in_journal(&session.partitions, &result.reads);
     let session_id = session.session_id();
     let responses = session.finish(result.reads);
     let mut response = FetchResponse { session_id, responses, ..Default::default() };
@@ -166,6 +169,7 @@ struct FetchParams {
     listener: Arc<str>,
     replicas: Arc<ReplicaManager>,
     rights: Rights,
+    witness: Option<Witness>,
 }
 
 /// The result of one read of all partitions that are due.
@@ -209,7 +213,28 @@ impl FetchParams {
             broker: context.broker.clone(),
             listener: context.session.listener.clone(),
             rights,
+            witness: context.witness().filter(|_| replica_id < 0),
             replicas: context.broker.replica_manager.clone(),
+        }
+    }
+
+    /// Records the client's positions, and the offsets of the records in `reads`.
+    fn record_in_journal(&self, partitions: &CachedPartitions, reads: &[PartitionRead]) {
+        let Some(witness) = &self.witness else { return };
+        for ((_, cached), PartitionRead { data, .. }) in partitions.due().zip(reads) {
+            let (Ok(partition), from) = (&cached.partition, cached.requested.fetch_offset) else { continue };
+            if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
+                witness.record(Deed::PositionLookup);
+            } else if data.error_code.is_ok() && data.diverging_epoch.end_offset < 0 {
+                let last =
+                    RecordBatches::new(data.records.clone().unwrap_or_default()).map_while(Result::ok).last();
+                witness.record_fetch(SeenFetch {
+                    partition: JournalPartition { topic: partition.topic_id(), number: data.partition_index },
+                    from,
+                    to: last.map_or(from, |batch| batch.header().next_offset()),
+                    reads_committed: self.read_committed,
+                });
+            }
         }
     }
 
@@ -272,6 +297,9 @@ impl FetchParams {
             is_first_read = false;
             if self.replicas.is_stopping() || result.must_respond || result.bytes >= self.min_bytes {
                 return Ok(result);
+            }
+            if result.bytes == 0 {
+                self.record_in_journal(partitions, &result.reads);
             }
             let missing = (self.min_bytes - result.bytes) as u64;
             // Free the memory while this request waits.
@@ -407,8 +435,9 @@ impl FetchParams {
             result.must_respond = true;
             return data;
         }
-        let read =
-            self.read_records(partition, &view.log, requested, self.max_offset(partition, &data), result);
+        let is_held = self.is_replication_held(partition);
+        let bound = if is_held { requested.fetch_offset } else { self.max_offset(partition, &data) };
+        let read = self.read_records(partition, &view.log, requested, bound, result);
         if let Ok(read) = &read
             && self.read_committed
             && !read.records.is_empty()
@@ -457,6 +486,13 @@ impl FetchParams {
                 self.broker.faults.intercepts.partitions.get(&partition.name().topic, requested.partition)
             }
         }
+    }
+
+    /// Whether a scenario keeps the records of this leader from its followers.
+    fn is_replication_held(&self, partition: &Partition) -> bool {
+        let (mocked, name) = (&self.broker.faults.intercepts.partitions, partition.name());
+        self.follower.is_some()
+            && mocked.get(&name.topic, name.partition).unreplicated_on == Some(self.broker.config.node_id)
     }
 
     /// The offset up to which the client may read.

@@ -19,6 +19,9 @@ async fn handle(context: RequestContext, request: HeartbeatRequest) -> Result<Re
         generation: request.generation_id,
         supports_member_epochs: false,
     };
+    if let Some(witness) = context.witness() {
+        witness.record_member(&member.group_id, &member.member_id, None, member.instance_id.is_none());
+    }
     let response = context.broker.groups.heartbeat(member).await;
     Ok(context.reply_later(async move {
         let error_code = response.receive().await.err().unwrap_or(ErrorCode::NONE);

@@ -39,7 +39,12 @@ pub(super) async fn serve(
             })),
             Reply::Now(_) => never(),
         }),
-        Action::Disconnect => Err(CloseReason("an injected fault".to_owned())),
+        Action::Disconnect => Err(injected()),
+        Action::DisconnectAfterHandling => match (row.serve)(context, body).await? {
+            Reply::Later(later) => Ok(Reply::Later(Box::pin(async { later.await.and(Err(injected())) }))),
+            Reply::InTurn(later) => Ok(Reply::InTurn(Box::pin(async { later.await.and(Err(injected())) }))),
+            Reply::Now(_) => Err(injected()),
+        },
         Action::Error(code) => (row.error_response)(&mut body, call, code).map(Reply::Now).map_err(failed),
         Action::Respond(_, respond) => respond(&mut body, call).map(Reply::Now).map_err(failed),
         Action::Change(_, change) => Ok(match (row.serve)(context, body).await? {
@@ -61,6 +66,10 @@ fn changed(
     call: InterceptedCall,
 ) -> Result<Option<Frame>, CloseReason> {
     response.map(|response| change(&response, call).map_err(failed)).transpose()
+}
+
+fn injected() -> CloseReason {
+    CloseReason("an injected fault".to_owned())
 }
 
 fn never() -> Reply {

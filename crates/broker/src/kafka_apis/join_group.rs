@@ -39,10 +39,17 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
+    let witnessed =
+        context.witness().map(|witness| (witness, join.group_id.clone(), join.instance_id.is_none()));
     let pending = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
         match pending.receive().await {
-            Ok(JoinResult::Joined(joined)) => response(joined, version),
+            Ok(JoinResult::Joined(joined)) => {
+                if let Some((witness, group, must_leave)) = witnessed {
+                    witness.record_member(&group, &joined.member_id, Some(session_timeout), must_leave);
+                }
+                response(joined, version)
+            }
             Ok(JoinResult::MemberIdRequired(id)) => {
                 error_response(ErrorCode::MEMBER_ID_REQUIRED, id, version)
             }

@@ -27,6 +27,11 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<R
     } else {
         vec![LeavingMember { member_id: request.member_id, instance_id: None }]
     };
+    if let Some(witness) = context.witness() {
+        for member in &members {
+            witness.record_member(&request.group_id, &member.member_id, None, false);
+        }
+    }
     let response = context.broker.groups.leave(request.group_id, members.clone()).await;
     Ok(context.reply_later(async move {
         match response.receive().await {

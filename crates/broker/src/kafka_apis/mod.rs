@@ -73,6 +73,7 @@ mod push_telemetry;
 mod raft_voters;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod selected_topics;
 mod share_acknowledge;
 mod share_fetch;
 mod share_group_describe;
@@ -107,10 +108,13 @@ use self::large_requests::LargeRequests;
 use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::ControllerError;
-use crate::faults::ClientActivity;
+use crate::faults::journal::{ClientName, Deed, Witness};
+use crate::faults::{ClientActivity, SelectedRequest};
 use crate::network::{ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler};
 use crate::node::BrokerContext;
 use crate::tasks::{BoxFuture, blocking};
+
+pub(crate) use self::selected_topics::APIS_WITH_TOPICS;
 
 /// Number of partitions from which on encoding a metadata response takes longer than a switch to another thread.
 const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
@@ -313,9 +317,23 @@ impl RequestHandler for KafkaApis {
         // Requests of other brokers never wait for clients' requests.
         let is_large = !context.session.is_broker
             && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
-        let client_id = context.head.client_id.as_deref();
-        let intercepted =
-            self.broker.faults.intercepts.intercept(self.broker.config.node_id, row.api, client_id);
+        // The name of the library comes with ApiVersions.
+        if row.api != ApiKey::ApiVersions
+            && let Some(witness) = context.witness()
+        {
+            match row.api {
+                ApiKey::Metadata => witness.record_metadata_request(),
+                ApiKey::OffsetFetch => witness.record(Deed::PositionLookup),
+                _ => {}
+            }
+        }
+        let intercepted = self.broker.faults.intercepts.intercept(&SelectedRequest {
+            broker: self.broker.config.node_id,
+            api: row.api,
+            client_id: context.head.client_id.as_deref().unwrap_or_default(),
+            is_from_broker: context.session.is_broker,
+            names_topic: &|topic| selected_topics::names_topic(&context, &body, topic),
+        });
         let time_quota = context.quota(QuotaType::Request);
         let mut serving: Serving = match intercepted {
             // `serve` decodes the request at once, which must happen on the blocking thread, and must count for the quota.
@@ -430,6 +448,17 @@ impl RequestContext {
     fn client_activity(&self, library: &str) -> &Arc<ClientActivity> {
         let client_id = self.head.client_id.as_deref().unwrap_or_default();
         self.session.activity.get_or_init(|| self.broker.faults.clients.connect(client_id, library))
+    }
+
+    /// Returns the journal's witness for this request; `None` if the journal is off, or a broker has sent the request.
+    fn witness(&self) -> Option<Witness> {
+        if self.session.is_broker {
+            return None;
+        }
+        self.broker.faults.journal.witness(self.broker.config.node_id, &self.session.trace, || {
+            let (library, version) = self.session.software.get().cloned().unwrap_or_default();
+            ClientName { id: self.head.client_id.clone().unwrap_or_default(), library, version }
+        })
     }
 
     /// The topic with this id, for versions that identify topics by id.

@@ -10,12 +10,13 @@ use milena_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use milena_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetCommitValue};
-use milena_protocol::{ErrorCode, Uuid};
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
+use crate::faults::journal::{JournalPartition, Witness};
 use crate::metadata_cache::TopicMetadata;
 use crate::network::{CloseReason, Reply};
 
@@ -63,9 +64,18 @@ async fn handle(
         generation: request.generation_id_or_member_epoch,
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
+    let witnessed = WitnessedCommit::new(&context, &committer, &accepted);
+    if let Some(witness) = context.witness().filter(|_| !committer.member_id.is_empty()) {
+        witness.record_member(
+            &committer.group_id,
+            &committer.member_id,
+            None,
+            committer.instance_id.is_none(),
+        );
+    }
     let response = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
-        if let Err(error) = response.receive().await {
+        if let Err(error) = response.receive().await.map(|()| witnessed.record()) {
             let error = commit_error(error, version);
             // Kafka reports an error of the whole commit instead of OFFSET_METADATA_TOO_LARGE.
             let of_coordinator = [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE];
@@ -77,6 +87,39 @@ async fn handle(
         }
         OffsetCommitResponse { topics, ..Default::default() }
     }))
+}
+
+/// A commit for the journal, until the coordinator has accepted it. Empty if the journal is off.
+#[derive(Default)]
+pub(super) struct WitnessedCommit {
+    witness: Option<Witness>,
+    group: String,
+    is_by_member: bool,
+    offsets: Vec<(JournalPartition, i64)>,
+}
+
+impl WitnessedCommit {
+    pub(super) fn new(
+        context: &RequestContext,
+        committer: &MemberInGeneration,
+        offsets: &[(String, i32, OffsetCommitValue)],
+    ) -> Self {
+        let Some(witness) = context.witness() else { return Self::default() };
+        Self {
+            witness: Some(witness),
+            group: committer.group_id.clone(),
+            is_by_member: !committer.member_id.is_empty() || context.api == ApiKey::TxnOffsetCommit,
+            offsets: each(offsets, |(_, number, value)| {
+                (JournalPartition { topic: value.topic_id, number: *number }, value.offset)
+            }),
+        }
+    }
+
+    pub(super) fn record(self) {
+        if let Some(witness) = self.witness {
+            witness.record_commit(&self.group, self.is_by_member, self.offsets);
+        }
+    }
 }
 
 fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {

@@ -30,6 +30,7 @@ use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::QuotaType;
 use crate::coordinator::runtime::ProducerInstance;
 use crate::faults::ClientActivity;
+use crate::faults::journal::{Deed, JournalPartition, Receipt, SeenAppend, Witness};
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
@@ -86,6 +87,7 @@ async fn append(
         version,
         request,
         client,
+        witness: context.witness(),
         transaction: None,
         waiting: Vec::new(),
     };
@@ -113,6 +115,7 @@ struct DelayedProduce {
     partition_response: usize,
     partition: Arc<Partition>,
     appended: Appended,
+    receipt: Option<Arc<Receipt>>,
 }
 
 /// Waits until all in-sync replicas have the records, an error occurs, or the deadline is over. Writes the errors into the response.
@@ -157,6 +160,9 @@ async fn wait_for_replication(
 }
 
 fn fail_partition(response: &mut ProduceResponse, delayed: &DelayedProduce, code: ErrorCode) {
+    if let Some(receipt) = &delayed.receipt {
+        receipt.fail();
+    }
     let topic = response.responses.get_mut(delayed.topic);
     if let Some(outcome) =
         topic.and_then(|topic| topic.partition_responses.get_mut(delayed.partition_response))
@@ -205,6 +211,7 @@ fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> 
 struct RequestAppender {
     broker: Arc<BrokerContext>,
     client: Option<Arc<ClientActivity>>,
+    witness: Option<Witness>,
     version: i16,
     request: ProduceRequest,
     waiting: Vec<DelayedProduce>,
@@ -257,12 +264,16 @@ impl RequestAppender {
             name.as_deref().map_err(|code| (*code).into()).and_then(|name| self.authorize(rights, name));
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in topic.partition_data {
+            let header = self.witness.as_ref().and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
             let result = match &name {
                 Ok(name) => self.append_partition(*name, topic.topic_id, data.index, data.records).await,
                 // Only the first partition gets the message: copies could make the response 200 times the size of the request.
                 Err(rejection) if partition_responses.is_empty() => Err(rejection.clone()),
                 Err(rejection) => Err(AppendRejection::from(rejection.code)),
             };
+            let receipt = header
+                .zip(name.as_ref().ok())
+                .and_then(|(header, name)| self.record_in_journal(name.name(), data.index, &header, &result));
             partition_responses.push(to_response(data.index, result.as_ref().map(|(_, appended)| appended)));
             match result {
                 Ok((partition, appended))
@@ -274,12 +285,49 @@ impl RequestAppender {
                         partition_response: partition_responses.len() - 1,
                         partition,
                         appended,
+                        receipt,
                     });
                 }
                 Ok(_) | Err(_) => {}
             }
         }
         TopicProduceResponse { name: topic.name, topic_id: topic.topic_id, partition_responses }
+    }
+
+    fn record_in_journal(
+        &self,
+        topic: &str,
+        number: i32,
+        header: &BatchHeader,
+        result: &Result<(Arc<Partition>, Appended), AppendRejection>,
+    ) -> Option<Arc<Receipt>> {
+        let (witness, acks) = (self.witness.as_ref()?, self.request.acks);
+        match result {
+            Ok((partition, Appended { info, led_since })) => Some(witness.record_append(SeenAppend {
+                partition: JournalPartition { topic: partition.topic_id(), number },
+                offsets: info.first_offset..=info.last_offset,
+                // An earlier leader may have appended the original of a duplicate.
+                epochs: if info.duplicate { 0 } else { *led_since }..=partition.leader_epoch(),
+                acks,
+                producer_id: header.producer_id,
+                is_transactional: header.attributes.is_transactional(),
+                is_duplicate: info.duplicate,
+                created_at_unix_ms: header.base_timestamp,
+                is_acknowledged: false,
+            })),
+            Err(rejection) => {
+                let topic = self.broker.metadata_cache.load().topic(topic)?.id;
+                let (partition, records) =
+                    (JournalPartition { topic, number }, header.record_count.unsigned_abs());
+                witness.record(Deed::Refusal {
+                    partition,
+                    records: records.into(),
+                    acks,
+                    code: rejection.code,
+                });
+                None
+            }
+        }
     }
 
     fn authorize<'a>(&self, rights: &'a Rights, topic: &'a str) -> Result<Authorized<'a>, AppendRejection> {

@@ -19,6 +19,7 @@ use super::transport::{
     ConnectionEnd, ReadHalf, Socket, Transport, WriteBatch, WriteHalf, read_until_closed,
 };
 use super::{CloseReason, ConnectionSession, ListenerContext, Reply, ResponseFrame, stopped};
+use crate::faults::CutProbe;
 use crate::principal::Principal;
 use crate::tasks::{BoxFuture, MemoryReservation};
 
@@ -41,7 +42,8 @@ pub(super) async fn serve(
 ) {
     let mut stopping = shared.stopping.clone();
     let memory = Arc::new(Semaphore::new(shared.config.max_pipelined_bytes.clamp(1, Semaphore::MAX_PERMITS)));
-    let mut connection = Connection { shared, session: Arc::new(stranger), slot, memory };
+    let mut connection =
+        Connection { shared, session: Arc::new(stranger), slot, memory, cut: stream.cut_probe() };
     let must_linger = match tokio::select! {
         biased;
         opened = Box::pin(connection.open(&mut *stream)) => opened,
@@ -77,6 +79,14 @@ struct Connection<'a> {
     slot: ConnectionSlot,
     /// One permit for each byte of `max_pipelined_bytes`. Used by requests that are being handled, and by waiting responses.
     memory: Arc<Semaphore>,
+    cut: Option<CutProbe>,
+}
+
+impl Drop for Connection<'_> {
+    /// A killed broker drops its connections.
+    fn drop(&mut self) {
+        self.session.trace.close(false);
+    }
 }
 
 struct QueuedReply {
@@ -148,8 +158,13 @@ impl<'a> Connection<'a> {
     }
 
     fn log_end(&self, end: &Result<(), ConnectionEnd>) {
-        let ConnectionSession { address, listener, .. } = &*self.session;
+        let ConnectionSession { address, listener, trace, .. } = &*self.session;
+        trace.close(matches!(end, Ok(()) | Err(ConnectionEnd::Gone)) && !*self.shared.stopping.borrow());
         match end {
+            // The timeouts of the connection have ended, but the client has done nothing wrong.
+            Err(_) if self.cut.as_ref().is_some_and(CutProbe::is_cut) => {
+                tracing::debug!(peer = %address, "the connection has ended while a fault cut it");
+            }
             Ok(()) | Err(ConnectionEnd::Gone) => tracing::debug!(peer = %address, "the connection has ended"),
             Err(ConnectionEnd::Fault(reason) | ConnectionEnd::Overdue(reason)) => {
                 self.shared.log.closed(listener, *address, &reason.0);
@@ -269,6 +284,7 @@ impl<'a> Connection<'a> {
         };
         let memory =
             self.reserve(response.as_ref().map_or(0, Frame::len)).await.ok_or(ConnectionEnd::Gone)?;
+        self.session.trace.count_queued();
         replies
             .send(QueuedReply { reply: Reply::Now(response), memory })
             .await
@@ -300,6 +316,7 @@ impl<'a> Connection<'a> {
         let is_produce = frame.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
         let waiting_bytes = if is_produce { 0 } else { frame.len() };
         let reply = self.shared.handler.handle(self.session.clone(), frame).await?;
+        self.session.trace.count_queued();
         drop(memory);
         let queued_bytes = match &reply {
             Reply::Now(Some(frame)) => frame.len(),
@@ -437,6 +454,7 @@ impl<'a> Connection<'a> {
         // TLS may still have the end of the last response.
         timeout(limit, write.flush()).await.map_err(|_| not_reading())??;
         self.slot.count_responses(responses);
+        self.session.trace.count_written(responses);
         Ok(())
     }
 }

@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::faults::ClientActivity;
+use crate::faults::journal::ConnectionTrace;
 use crate::principal::Principal;
 
 /// Clients use one. The limit keeps a connection from taking all of group.share.max.share.sessions.
@@ -23,6 +24,7 @@ pub(crate) struct ConnectionSession {
     pub(crate) listener: Arc<str>,
     /// The entry in the table of clients. Clones share it, because ApiVersions comes before the login.
     pub(crate) activity: Arc<OnceLock<Arc<ClientActivity>>>,
+    pub(crate) trace: Arc<ConnectionTrace>,
     pub(crate) principal: Principal,
     /// Whether the client is a broker of this cluster. No user name and no ACL makes a client one.
     pub(crate) is_broker: bool,
@@ -42,6 +44,7 @@ impl ConnectionSession {
             address,
             listener,
             activity: Arc::default(),
+            trace: Arc::default(),
             principal: Principal::anonymous(),
             is_broker: false,
             mute: ConnectionMute::default(),

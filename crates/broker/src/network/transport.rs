@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::{CloseReason, ListenerContext, stopped};
-use crate::faults::FaultyStream;
+use crate::faults::{CutProbe, FaultyStream};
 use crate::tasks::MemoryReservation;
 
 /// How long the broker continues to read after it has closed its side because of an error.
@@ -26,9 +26,18 @@ pub(super) type Halves<'a> =
 pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {
     /// Splits the stream for reading and writing. `None` only while it is being dropped.
     fn halves(&mut self) -> Option<Halves<'_>>;
+
+    /// `None` if the faults of the network do not affect the stream.
+    fn cut_probe(&self) -> Option<CutProbe> {
+        None
+    }
 }
 
 impl Socket for FaultyStream {
+    fn cut_probe(&self) -> Option<CutProbe> {
+        Some(Self::cut_probe(self))
+    }
+
     fn halves(&mut self) -> Option<Halves<'_>> {
         let (read, write) = self.split()?;
         Some((Box::new(read), Box::new(write)))

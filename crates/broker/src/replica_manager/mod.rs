@@ -40,7 +40,7 @@ pub(crate) use leader_and_isr::{
 pub(crate) use log_dir::rename_stray_logs;
 pub(crate) use log_reports::{IntactLogs, LeaderlessLog, LeaderlessLogs};
 pub(crate) use partition::{
-    AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, error_code,
+    AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, PartitionView, error_code,
 };
 pub(crate) use purgatory::{Waiter, WaiterRegistration, Watchers};
 use replica::ReplicationState;

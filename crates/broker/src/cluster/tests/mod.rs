@@ -4,3 +4,4 @@ mod data_loss;
 mod faults;
 mod intercept;
 mod lifecycle;
+mod scenarios;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use milena_collections::SortedMap;
@@ -17,7 +17,8 @@ use super::{
 use crate::BrokerError;
 use crate::cluster_state::{ClusterState, changed_entries};
 use crate::configs::{DynamicSettings, SettingResource, SharedConfigs};
-use crate::metadata_cache::BrokerInfo;
+use crate::faults::journal::{Journal, JournalPartition};
+use crate::metadata_cache::{BrokerInfo, is_internal_topic};
 use crate::replica_manager::{IntactLogs, LeaderlessLogs};
 use crate::tasks::random_uuid;
 
@@ -53,6 +54,7 @@ pub(crate) struct ClusterRegistry {
     config_listeners: Mutex<SortedMap<i32, ConfigListener>>,
     /// The brokers that have registered since the cluster started, alive or not.
     known_brokers: Mutex<SortedMap<i32, BrokerInfo>>,
+    journal: OnceLock<Arc<Journal>>,
 }
 
 impl fmt::Debug for ClusterRegistry {
@@ -92,7 +94,27 @@ impl ClusterRegistry {
             view,
             config_listeners,
             known_brokers: Mutex::default(),
+            journal: OnceLock::new(),
         })
+    }
+
+    /// Records the current leaders in the journal, and from now on each new leader epoch.
+    pub(crate) fn record_leaders_in(&self, journal: &Arc<Journal>) {
+        self.journal.get_or_init(|| Arc::clone(journal));
+        self.record_leaders(&ClusterState::default(), &self.cluster_state());
+    }
+
+    fn record_leaders(&self, before: &ClusterState, after: &ClusterState) {
+        let Some(journal) = self.journal.get() else { return };
+        for (name, topic) in changed_entries(&before.topics, &after.topics) {
+            let Some(topic) = topic else { continue };
+            for (number, new) in (0..).zip(&topic.partitions) {
+                if before.partition(name, number).is_none_or(|old| old.leader_epoch != new.leader_epoch) {
+                    let partition = JournalPartition { topic: topic.id, number };
+                    journal.record_leader(partition, new.leader, is_internal_topic(name));
+                }
+            }
+        }
     }
 
     /// The saved state of the controller. Does not block.
@@ -230,6 +252,7 @@ impl ClusterRegistry {
         let before = self.cluster_state();
         self.transaction(|engine| engine.write(next))?;
         let after = self.cluster_state();
+        self.record_leaders(&before, &after);
         // Without a lock: a listener waits for the locks of logs.
         let listeners = self.config_listeners.lock().clone();
         for (name, topic) in changed_entries(&before.topics, &after.topics) {

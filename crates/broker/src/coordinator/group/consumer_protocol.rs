@@ -4,10 +4,10 @@ use bytes::Bytes;
 use milena_protocol::{Decoder, Encoder, Message};
 
 /// The protocol type of consumers, whose subscriptions the broker can read.
-pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
+pub(crate) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// Reads a subscription or an assignment; None if it is malformed.
-pub(super) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
+pub(crate) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
     let mut decoder = Decoder::new(bytes.clone());
     let version = decoder.i16("version").ok()?;
     // Later versions only add fields at the end.
@@ -15,7 +15,7 @@ pub(super) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
 }
 
 /// Writes a subscription or an assignment; None if a string is too long.
-pub(super) fn encode_embedded<M: Message>(message: &M, version: i16) -> Option<Bytes> {
+pub(crate) fn encode_embedded<M: Message>(message: &M, version: i16) -> Option<Bytes> {
     let mut encoder = Encoder::new();
     encoder.i16(version);
     message.encode(&mut encoder, version).ok()?;

@@ -33,6 +33,7 @@ pub(crate) use consumer::TopicIdPartition;
 pub(crate) use consumer_membership::{
     ConsumerHeartbeat, ShareHeartbeat, ShareStateChange, share_members, share_state,
 };
+pub(crate) use consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded, encode_embedded};
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use description::GroupDescription;
 pub(crate) use offsets::FetchedOffsets;

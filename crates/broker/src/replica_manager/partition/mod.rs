@@ -23,8 +23,8 @@ use crate::replica_manager::replica::{
 };
 
 pub(crate) use self::append::{AppendRejection, Appended, LeaderAppend};
-pub(crate) use self::view::PartitionProgress;
 use self::view::ProgressCounters;
+pub(crate) use self::view::{PartitionProgress, PartitionView};
 
 /// `DeleteRecordsRequest.HIGH_WATERMARK`.
 const HIGH_WATERMARK: i64 = -1;

@@ -1,0 +1,245 @@
+//! Reads the groups from their coordinators, so that a test needs no admin client.
+
+use std::sync::Arc;
+
+use milena_collections::SortedSet;
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::ConsumerProtocolAssignment;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{ClusterError, EmbeddedCluster, WAIT_TIMEOUT, is_unavailable};
+use crate::coordinator::group::{CONSUMER_PROTOCOL_TYPE, LeavingMember, decode_embedded};
+use crate::metadata_cache::OFFSETS_TOPIC;
+use crate::node::BrokerContext;
+use crate::tasks::BoxFuture;
+
+/// Pause before a coordinator is asked again.
+pub(super) const RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
+
+/// A consumer group. See [`EmbeddedCluster::group`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    /// Its group.id.
+    pub id: String,
+    /// Kafka's name of its state, such as `Stable` or `Empty`. `Dead` if there is no such group.
+    pub state: String,
+    /// Its members.
+    pub members: Vec<GroupMemberStatus>,
+    /// All partitions of the topics for which it has an assignment or a committed offset.
+    pub offsets: Vec<GroupOffset>,
+}
+
+/// A member of a group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupMemberStatus {
+    /// Its member id.
+    pub member_id: String,
+    /// Its client.id.
+    pub client_id: String,
+    /// Its topics and partitions.
+    pub partitions: Vec<(String, i32)>,
+}
+
+/// How far a group has read a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupOffset {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The committed offset.
+    pub committed: Option<i64>,
+    /// The high watermark.
+    pub end: i64,
+    /// Whether only markers and aborted records follow the committed offset.
+    pub is_caught_up: bool,
+}
+
+impl GroupStatus {
+    /// Whether the group reads a topic, and has committed all of its records.
+    #[must_use]
+    pub fn is_caught_up(&self) -> bool {
+        !self.offsets.is_empty() && self.offsets.iter().all(|offset| offset.is_caught_up)
+    }
+}
+
+impl EmbeddedCluster {
+    /// Returns the ids of the groups, sorted.
+    ///
+    /// # Errors
+    /// [`ClusterError::TimedOut`] if a coordinator is missing for 30 s.
+    pub async fn groups(&self) -> Result<Vec<String>, ClusterError> {
+        let list = || -> BoxFuture<'_, _> {
+            Box::pin(async {
+                let count = self.partition_count(OFFSETS_TOPIC).unwrap_or(0);
+                let leaders: Option<SortedSet<i32>> =
+                    (0..count).map(|partition| self.leader(OFFSETS_TOPIC, partition)).collect();
+                let mut ids = SortedSet::new();
+                for leader in &leaders.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)? {
+                    let broker =
+                        self.available_broker(*leader).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+                    ids.extend(broker.groups.list().await?.into_iter().map(|group| group.group_id));
+                }
+                Ok(ids.into_iter().collect())
+            })
+        };
+        self.ask_coordinator("the coordinators of all groups", list).await
+    }
+
+    /// Returns the members and offsets of a consumer group. A group that does not exist has the state `Dead`.
+    ///
+    /// # Errors
+    /// [`ClusterError::TimedOut`] if the coordinator or a leader is missing for 30 s; [`ClusterError::UnreadableLog`].
+    pub async fn group(&self, id: &str) -> Result<GroupStatus, ClusterError> {
+        let mut status = GroupStatus {
+            id: id.to_owned(),
+            state: "Dead".to_owned(),
+            members: Vec::new(),
+            offsets: Vec::new(),
+        };
+        if self.partition_count(OFFSETS_TOPIC).is_none() {
+            return Ok(status);
+        }
+        let describe = || -> BoxFuture<'_, _> {
+            Box::pin(async {
+                let broker = self.group_coordinator(id)?;
+                let members = describe_members(&broker, id).await?;
+                Ok((
+                    members,
+                    broker.groups.offsets(id.to_owned(), None, None).await.receive().await?.committed,
+                ))
+            })
+        };
+        let (members, committed) =
+            self.ask_coordinator(&format!("the coordinator of group {id}"), describe).await?;
+        if let Some(members) = members {
+            (status.state, status.members) = members;
+        }
+        let assigned = status.members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
+        let topics: SortedSet<String> = assigned.chain(committed.keys()).cloned().collect();
+        for topic in topics {
+            for partition in 0..self.partition_count(&topic).unwrap_or(0) {
+                let committed =
+                    committed.get(&topic).and_then(|topic| topic.get(&partition)).map(|value| value.offset);
+                let (end, is_caught_up) = self.check_rest(&topic, partition, committed.unwrap_or(0)).await?;
+                status.offsets.push(GroupOffset {
+                    topic: topic.clone(),
+                    partition,
+                    committed,
+                    end,
+                    is_caught_up,
+                });
+            }
+        }
+        Ok(status)
+    }
+
+    /// Removes the members with this `client.id` from their groups, as if their sessions had timed out. Returns their number.
+    ///
+    /// # Errors
+    /// Like [`groups`](Self::groups).
+    pub async fn expire_client(&self, client_id: &str) -> Result<usize, ClusterError> {
+        self.expire_members(Some(client_id)).await
+    }
+
+    /// Removes the members with this client.id, or all members.
+    pub(super) async fn expire_members(&self, client_id: Option<&str>) -> Result<usize, ClusterError> {
+        let matches = |id: &str| client_id.is_none_or(|wanted| wanted == id);
+        self.journal.excuse_members(|name| matches(&name.id));
+        let mut count = 0;
+        for group in self.groups().await? {
+            let expire = || -> BoxFuture<'_, _> {
+                Box::pin(async {
+                    let broker = self.group_coordinator(&group)?;
+                    let (_, members) = describe_members(&broker, &group).await?.unwrap_or_default();
+                    let members = members.into_iter().filter(|member| matches(&member.client_id));
+                    let leaving: Vec<_> = members
+                        .map(|member| LeavingMember { member_id: member.member_id, instance_id: None })
+                        .collect();
+                    if leaving.is_empty() {
+                        return Ok(0);
+                    }
+                    Ok(broker
+                        .groups
+                        .leave(group.clone(), leaving)
+                        .await
+                        .receive()
+                        .await?
+                        .iter()
+                        .flatten()
+                        .count())
+                })
+            };
+            count += self.ask_coordinator(&format!("the coordinator of group {group}"), expire).await?;
+        }
+        Ok(count)
+    }
+
+    /// Returns a broker that is running, and neither paused nor in a black hole.
+    pub(super) fn available_broker(&self, id: i32) -> Option<Arc<BrokerContext>> {
+        let broker = Arc::clone(self.brokers.lock().get(&id)?.context());
+        (!is_unavailable(&broker)).then_some(broker)
+    }
+
+    pub(super) fn group_coordinator(&self, group: &str) -> Result<Arc<BrokerContext>, ErrorCode> {
+        let partition_on = |id| self.available_broker(id)?.groups.runtime().partition_for(group);
+        let leader = self
+            .running()
+            .into_iter()
+            .find_map(partition_on)
+            .and_then(|number| self.leader(OFFSETS_TOPIC, number));
+        leader.and_then(|id| self.available_broker(id)).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+    }
+
+    /// Repeats `ask` until it succeeds: all its errors are those of a coordinator that moves.
+    async fn ask_coordinator<'a, T>(
+        &self,
+        what: &str,
+        ask: impl Fn() -> BoxFuture<'a, Result<T, ErrorCode>>,
+    ) -> Result<T, ClusterError> {
+        let retries = async {
+            let (until, mut last) = (Instant::now() + WAIT_TIMEOUT, ErrorCode::REQUEST_TIMED_OUT);
+            while Instant::now() < until {
+                match timeout_at(until, ask()).await {
+                    Ok(Ok(response)) => return Ok(response),
+                    Ok(Err(code)) => last = code,
+                    Err(_) => break,
+                }
+                sleep(RETRY_INTERVAL).await;
+            }
+            Err(ClusterError::TimedOut { what: format!("{what} ({last})"), waited: WAIT_TIMEOUT })
+        };
+        self.runtime.run(retries).await
+    }
+}
+
+/// Returns the state and the members of a classic group or a consumer group; `None` for other groups.
+async fn describe_members(
+    broker: &BrokerContext,
+    group: &str,
+) -> Result<Option<(String, Vec<GroupMemberStatus>)>, ErrorCode> {
+    let flatten =
+        |topic: String, numbers: Vec<i32>| numbers.into_iter().map(move |number| (topic.clone(), number));
+    if let Some(classic) = broker.groups.describe(group.to_owned()).await.receive().await? {
+        let is_of_consumers = classic.protocol_type == CONSUMER_PROTOCOL_TYPE;
+        let members = classic.members.into_iter().map(|member| {
+            let assignment =
+                decode_embedded::<ConsumerProtocolAssignment>(&member.assignment).filter(|_| is_of_consumers);
+            let topics = assignment.unwrap_or_default().assigned_partitions.into_iter();
+            let partitions = topics.flat_map(|topic| flatten(topic.topic, topic.partitions)).collect();
+            GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
+        });
+        return Ok(Some((classic.state.to_owned(), members.collect())));
+    }
+    let described = broker.groups.describe_consumer_group(group.to_owned()).await.receive().await?;
+    let members = described.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        let partitions = topics.flat_map(|topic| flatten(topic.topic_name, topic.partitions)).collect();
+        GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
+    });
+    Ok(described.error_code.is_ok().then(|| (described.group_state, members.collect())))
+}

@@ -1,0 +1,142 @@
+//! [`Report`]: what the clients of a cluster lost, doubled or waited for.
+//!
+//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the `Facts`. All findings come from the pure
+//! function `derive_report`. A finding must never accuse a sound client, so each rule leaves out what the cluster cannot know.
+
+mod advice;
+mod derivation;
+mod facts;
+mod left_open;
+mod logs;
+mod reads;
+mod stalls;
+#[cfg(test)]
+mod tests;
+mod types;
+mod writes;
+
+use std::future::IntoFuture;
+use std::time::Duration;
+
+use milena_collections::SortedSet;
+use milena_protocol::Uuid;
+
+use self::derivation::derive_report;
+use self::facts::{Expectations, Facts};
+use self::logs::LogSummary;
+use super::{ClusterError, EmbeddedCluster};
+use crate::faults::journal::{Deed, JournalPartition};
+use crate::metadata_cache::is_internal_topic;
+use crate::tasks::blocking;
+
+pub use self::types::{
+    ClientRate, ClientSummary, Evidence, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline,
+    Verdict,
+};
+
+/// See [`EmbeddedCluster::report`].
+#[derive(Debug)]
+#[must_use = "a report is made when it is awaited"]
+pub struct ReportRequest<'a> {
+    cluster: &'a EmbeddedCluster,
+    expected: Expectations,
+}
+
+impl EmbeddedCluster {
+    /// Makes a report of all that happened since the [journal started](Self::start_journal). Without a journal, the report does not pass.
+    ///
+    /// It reads the logs of all topics, and waits up to 30 s if a partition has no leader. It fails with [`ClusterError::UnknownTopic`]
+    /// if an input of [`expect_keys`](ReportRequest::expect_keys) does not exist.
+    pub fn report(&self) -> ReportRequest<'_> {
+        ReportRequest { cluster: self, expected: Expectations::default() }
+    }
+}
+
+impl ReportRequest<'_> {
+    /// Expects each key of the topic `input` in the topic `output`, and not more often. Only committed records count.
+    pub fn expect_keys(mut self, input: &str, output: &str) -> Self {
+        self.expected.keys.push((input.to_owned(), output.to_owned()));
+        self
+    }
+
+    /// Makes records that were written twice fail the report.
+    pub fn exactly_once(mut self) -> Self {
+        self.expected.is_exactly_once = true;
+        self
+    }
+
+    /// Makes a longer stall fail the report.
+    pub fn max_stall(mut self, limit: Duration) -> Self {
+        self.expected.max_stall = Some(limit);
+        self
+    }
+
+    /// Sets the time that a [`Program`](crate::Program) needs from its start to its first fetch or write, if all brokers are there.
+    pub fn startup_time(mut self, time: Duration) -> Self {
+        self.expected.startup_time = Some(time);
+        self
+    }
+
+    async fn run(self) -> Result<Report, ClusterError> {
+        let Self { cluster, expected } = self;
+        if let Some((input, _)) =
+            expected.keys.iter().find(|(input, _)| cluster.partition_count(input).is_none())
+        {
+            return Err(ClusterError::UnknownTopic(input.clone()));
+        }
+        // The journal first: the logs must not be older than its last append.
+        let Some(journal) = cluster.journal.copy() else {
+            let gap = "the journal is off: call start_journal or play before the clients work".to_owned();
+            return Ok(derive_report(&Facts::default(), vec![gap]));
+        };
+        let unacknowledged = journal.events.iter().filter_map(|event| match &event.deed {
+            Deed::Append(append) if !append.is_acknowledged && append.acks != 0 => {
+                event.client.map(|_| append.partition.topic)
+            }
+            _ => None,
+        });
+        let with_retries: SortedSet<Uuid> = unacknowledged.collect();
+        let scenarios = cluster.plays.played.lock().clone();
+        let (mut facts, mut gaps) = (Facts { journal, scenarios, expected, ..Facts::default() }, Vec::new());
+        let (state, mut has_waited) = (cluster.registry.cluster_state(), false);
+        for (name, topic) in state.topics.iter().filter(|(name, _)| !is_internal_topic(name)) {
+            let has_keys = facts.expected.keys.iter().any(|(input, output)| name == input || name == output);
+            let with_records = has_keys || with_retries.contains(&topic.id);
+            for number in (0..).take(topic.partitions.len()) {
+                let read = match has_waited && cluster.leader_replica(name, number).is_none() {
+                    true => Err(format!("{name}-{number} has no leader")),
+                    false => {
+                        let read = cluster
+                            .read_partition(name, number, move |view| LogSummary::read(view, with_records));
+                        read.await.map_err(|error| error.to_string())
+                    }
+                };
+                match read {
+                    Ok(log) => {
+                        facts.logs.insert(
+                            JournalPartition { topic: topic.id, number },
+                            LogSummary { topic: name.clone(), ..log },
+                        );
+                    }
+                    Err(gap) => {
+                        // A key may be in this partition.
+                        facts.expected.keys.retain(|(input, output)| name != input && name != output);
+                        has_waited = true;
+                        gaps.push(gap);
+                    }
+                }
+            }
+        }
+        let derived = cluster.runtime.run(blocking(move || derive_report(&facts, gaps))).await;
+        Ok(derived.map_err(|_| crate::BrokerError::Cancelled)?)
+    }
+}
+
+impl<'a> IntoFuture for ReportRequest<'a> {
+    type Output = Result<Report, ClusterError>;
+    type IntoFuture = std::pin::Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.run())
+    }
+}

@@ -1,0 +1,263 @@
+//! The findings about consumers: skipped records, and keys that are missing or repeated in the output.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use milena_collections::{SortedMap, SortedSet};
+
+use super::advice::Remedy;
+use super::facts::{Facts, count_of, join_places, name_places};
+use super::types::{Evidence, Finding, FindingKind};
+use crate::faults::journal::{
+    ClientIndex, Deed, JournalEvent, JournalPartition, Millis, SeenCommit, SeenFetch,
+};
+
+type Fetches<'a> = Vec<(&'a JournalEvent, &'a SeenFetch)>;
+type Commits<'a> = Vec<(&'a JournalEvent, &'a SeenCommit)>;
+
+fn commits(facts: &Facts) -> impl Iterator<Item = (&JournalEvent, &SeenCommit)> {
+    facts.journal.events.iter().filter_map(|event| match &event.deed {
+        Deed::Commit(commit) => Some((event, commit)),
+        _ => None,
+    })
+}
+
+/// Finds committed data records that a commit has passed, and that no client was sent.
+pub(super) fn skipped(facts: &Facts) -> Vec<Finding> {
+    let mut fetches = SortedMap::<JournalPartition, Fetches<'_>>::new();
+    for (event, fetch) in facts.fetches() {
+        fetches.entry(fetch.partition).or_default().push((event, fetch));
+    }
+    let mut groups = SortedMap::<(&str, JournalPartition), Commits<'_>>::new();
+    for (event, commit) in commits(facts) {
+        groups.entry((&commit.group, commit.partition)).or_default().push((event, commit));
+    }
+    let mut found = SortedMap::<(&str, ClientIndex, bool), (u64, Vec<Evidence>)>::new();
+    for ((group, partition), commits) in &groups {
+        let (Some(log), Some(fetches)) = (facts.logs.get(partition), fetches.get(partition)) else {
+            continue;
+        };
+        for Skip { offsets, client, at, is_reset } in skips(facts, group, commits, fetches) {
+            for batch in log.batches_in(offsets.clone()).filter(|batch| log.is_committed(batch)) {
+                let start = batch.offsets.start.max(offsets.start).max(log.offsets.start);
+                let passed = start..batch.offsets.end.min(offsets.end);
+                // Compaction hides which records a part of a batch has.
+                let removed = batch.offsets.end.abs_diff(batch.offsets.start).saturating_sub(batch.records);
+                let records = u64::try_from(passed.end - passed.start).unwrap_or(0).saturating_sub(removed);
+                if records > 0 {
+                    let (count, places) = found.entry((group, client, is_reset)).or_default();
+                    *count += records;
+                    places.push(facts.place(*partition, Some(passed), Some(at)));
+                }
+            }
+        }
+    }
+    let findings = found.into_iter().map(|((group, client, is_reset), (count, places))| {
+        let (name, places) = (facts.name(client), join_places(places));
+        let (records, named) = (count_of(count, "record"), name_places(&places));
+        let summary = format!("{name} skipped {records} that no client was sent: {named}.");
+        let finding = Finding::new(FindingKind::Skipped, Some(name), count, summary).at(places);
+        if is_reset {
+            let cause = format!("It looked up its position, and went on behind them: group {group} probably had no valid offset.");
+            finding.probably(cause).mended_by(Remedy::OffsetReset)
+        } else {
+            finding.because(format!("It committed an offset behind them for group {group}.")).mended_by(Remedy::CommitAfterWork)
+        }
+    });
+    findings.collect()
+}
+
+/// Offsets that a group has passed.
+struct Skip {
+    offsets: Range<i64>,
+    client: ClientIndex,
+    at: Millis,
+    /// Whether a fetch has passed them before a commit did.
+    is_reset: bool,
+}
+
+fn skips(facts: &Facts, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_>) -> Vec<Skip> {
+    // A fetch does not name its group.
+    let members =
+        facts.journal.members.iter().filter(|member| member.group == group).map(|member| member.client);
+    let clients: SortedSet<ClientIndex> =
+        members.chain(commits.iter().filter_map(|(event, _)| event.client)).collect();
+    let own: Fetches<'_> = fetches
+        .iter()
+        .filter(|(event, _)| event.client.is_some_and(|client| clients.contains(&client)))
+        .copied()
+        .collect();
+    let Some((first_event, first_fetch)) = own.first() else { return Vec::new() };
+    let readers: SortedSet<_> = own.iter().map(|(event, _)| event.client).collect();
+    let (commits, resets): (Commits<'_>, Commits<'_>) = commits
+        .iter()
+        .filter(|(event, _)| event.at >= first_event.at)
+        .partition(|(event, commit)| commit.is_by_member || readers.contains(&event.client));
+    let end = commits.iter().map(|(_, commit)| commit.offset).max().unwrap_or(0);
+    // An operator who resets the offsets skips records on purpose.
+    let start = resets.iter().map(|(_, commit)| commit.offset).fold(first_fetch.from, i64::max);
+    let skip = |offsets: Range<i64>| {
+        let (committed, _) = commits.iter().find(|(_, commit)| commit.offset > offsets.start)?;
+        let Some(position) = own.iter().position(|(_, fetch)| fetch.from > offsets.start) else {
+            return Some(Skip { offsets, client: committed.client?, at: committed.at, is_reset: false });
+        };
+        let (jump, _) = own[position];
+        let before = own[..position].last().map(|(event, _)| *event);
+        let is_lookup = |event: &JournalEvent| {
+            matches!(event.deed, Deed::PositionLookup)
+                && event.client == jump.client
+                && (before.map_or(0, |before| before.at)..=jump.at).contains(&event.at)
+        };
+        let is_seek = before.is_some_and(|before| before.client == jump.client)
+            && !facts.journal.events.iter().any(is_lookup);
+        let is_reset = jump.at <= committed.at;
+        let client = if is_reset { jump.client } else { committed.client };
+        (!is_seek).then_some(Skip { offsets, client: client?, at: committed.at, is_reset })
+    };
+    unsent(start..end, fetches).into_iter().filter_map(skip).collect()
+}
+
+/// The parts of `offsets` that no fetch has returned.
+fn unsent(offsets: Range<i64>, fetches: &Fetches<'_>) -> Vec<Range<i64>> {
+    let mut sent: Vec<_> =
+        fetches.iter().map(|(_, fetch)| (fetch.from, fetch.to)).filter(|(from, to)| from < to).collect();
+    sent.push((offsets.end, offsets.end));
+    sent.sort_unstable();
+    let (mut next, mut parts) = (offsets.start, Vec::new());
+    for (from, to) in sent {
+        if next < from.min(offsets.end) {
+            parts.push(next..from.min(offsets.end));
+        }
+        next = next.max(to);
+    }
+    parts
+}
+
+/// The places of each key in the committed records of a topic.
+type KeyPlaces<'a> = HashMap<&'a Bytes, Vec<(JournalPartition, i64)>>;
+
+fn key_places<'a>(facts: &'a Facts, topic: &str, is_input: bool, gaps: &mut Vec<String>) -> KeyPlaces<'a> {
+    let (mut places, mut without_key) = (KeyPlaces::new(), 0);
+    for (partition, log) in facts.logs.iter().filter(|(_, log)| log.topic == topic) {
+        if log.offsets.start > 0 {
+            gaps.push(format!(
+                "{topic}-{} has lost its records before offset {}",
+                partition.number, log.offsets.start
+            ));
+        }
+        for record in log.committed_records() {
+            match &record.key {
+                Some(key) => places.entry(key).or_default().push((*partition, record.offset)),
+                None => without_key += 1,
+            }
+        }
+    }
+    if is_input && without_key > 0 {
+        gaps.push(format!("{topic} has {} without a key to look for", count_of(without_key, "record")));
+    } else if is_input && places.is_empty() {
+        gaps.push(format!("{topic} has no keys to look for"));
+    }
+    places
+}
+
+/// Compares the keys of an input with those of its output. `earlier` has the findings that can explain a difference.
+pub(super) fn compare_keys(
+    facts: &Facts,
+    (input, output): (&str, &str),
+    earlier: &[Finding],
+    gaps: &mut Vec<String>,
+) -> Vec<Finding> {
+    let (inputs, outputs) = (key_places(facts, input, true, gaps), key_places(facts, output, false, gaps));
+    let is_in = |partition, topic: &str| facts.logs.get(partition).is_some_and(|log| log.topic == topic);
+    let writer = facts
+        .appends()
+        .filter(|(_, append)| is_in(&append.partition, output))
+        .filter_map(|(event, _)| event.client)
+        .last();
+    let reader = || {
+        facts
+            .fetches()
+            .filter(|(_, fetch)| is_in(&fetch.partition, input))
+            .find_map(|(event, _)| event.client)
+    };
+    let client = writer.or_else(reader).map(|client| facts.name(client));
+    let explained = |kind, topic: &str| -> u64 {
+        let is_about = |finding: &&Finding| {
+            finding.kind == kind && finding.evidence.iter().any(|place| place.topic == topic)
+        };
+        earlier.iter().filter(is_about).map(|finding| finding.count).sum()
+    };
+    let to_places = |records: &[(JournalPartition, i64)]| {
+        join_places(
+            records
+                .iter()
+                .map(|(partition, offset)| facts.place(*partition, Some(*offset..offset + 1), None))
+                .collect(),
+        )
+    };
+    let mut findings = Vec::new();
+    // After an output has lost its start, a key may have been there.
+    let is_whole = facts.logs.values().all(|log| log.topic != output || log.offsets.start == 0);
+    let missing: Vec<_> = inputs
+        .iter()
+        .filter(|(key, _)| is_whole && !outputs.contains_key(*key))
+        .filter_map(|(_, at)| at.first().copied())
+        .collect();
+    if !missing.is_empty() {
+        let (count, places) = (missing.len() as u64, to_places(&missing));
+        let summary = format!(
+            "{} of {input} never reached {output}: {}.",
+            count_of(count, "key"),
+            name_places(&places)
+        );
+        let finding = Finding::new(FindingKind::Missing, client.clone(), count, summary).at(places);
+        let known = explained(FindingKind::Lost, output) + explained(FindingKind::Skipped, input);
+        findings.push(explain_missing(facts, finding, &missing, known));
+    }
+    let extra = outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
+    let extra: Vec<_> = extra.collect();
+    if extra.len() as u64 > explained(FindingKind::Twice, output) {
+        let (count, places) = (extra.len() as u64, to_places(&extra));
+        let records = count_of(count, "record");
+        let summary = format!(
+            "{output} has {records} more than {input} has with the same keys: {}.",
+            name_places(&places)
+        );
+        let finding = Finding::new(FindingKind::Twice, client, count, summary).at(places);
+        let cause = "The program probably read records again whose offsets it had not committed.";
+        findings.push(
+            finding.failing(facts.expected.is_exactly_once).probably(cause).mended_by(Remedy::Transactions),
+        );
+    }
+    findings
+}
+
+fn explain_missing(
+    facts: &Facts,
+    finding: Finding,
+    missing: &[(JournalPartition, i64)],
+    known: u64,
+) -> Finding {
+    if known >= finding.count {
+        return finding.probably("They are probably the lost or skipped records.");
+    }
+    let committed: SortedMap<_, _> =
+        commits(facts).map(|(_, commit)| (commit.partition, commit.offset)).collect();
+    let passed = missing.iter().filter(|(partition, offset)| committed.get(partition) > Some(offset)).count();
+    if passed == 0 {
+        return finding
+            .because("No commit has passed them: the program has not handled them yet, or does not commit.");
+    }
+    let fact = format!("A commit has passed {passed} of them.");
+    if facts.has_crashed(None, 0, facts.journal.now) {
+        let cause = format!(
+            "{fact} The program probably commits before its output is acknowledged, and the crash came in between."
+        );
+        finding.probably(cause).mended_by(Remedy::CommitAfterWork)
+    } else {
+        finding
+            .probably(format!("{fact} Their sends probably failed unseen, or were never made."))
+            .mended_by(Remedy::CheckDeliveries)
+    }
+}

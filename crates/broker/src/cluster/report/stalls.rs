@@ -1,0 +1,293 @@
+//! Finds the times in which a client did not work, although the cluster could serve it.
+//!
+//! A pause is a stall only if there was work: the record that ends it was created earlier, or was in the log earlier. It must also overlap a
+//! fault, and be much longer than the client's pauses without faults. The time in which the cluster could not serve it does not count.
+
+use std::collections::HashMap;
+
+use milena_collections::SortedMap;
+use milena_protocol::ErrorCode;
+
+use super::advice::Remedy;
+use super::facts::{Facts, count_of, seconds};
+use super::types::{Evidence, Finding, FindingKind};
+use crate::cluster::scenario::{PlayedScenario, Scenario};
+use crate::faults::journal::{
+    ClientIndex, ClientRole, Deed, Hindrance, JournalEvent, JournalPartition, Millis, SeenFault, SeenFetch,
+    to_millis,
+};
+
+/// A shorter stall is reported only if it is above the caller's limit.
+const MIN_STALL: Millis = 2_000;
+/// The number of successes without a fault that show a client's usual pauses.
+const MIN_SAMPLES: u32 = 3;
+/// The time that a program may need for its start, if the caller does not know it.
+const USUAL_STARTUP: Millis = 3_000;
+
+/// The time before a success.
+#[derive(Debug, Clone, Copy)]
+struct Pause {
+    client: ClientIndex,
+    measure: Measure,
+    partition: JournalPartition,
+    broker: i32,
+    /// When the work was there.
+    wanted_at: Millis,
+    /// The success before this one.
+    previous_at: Millis,
+    at: Millis,
+    /// Whether the client needs a coordinator.
+    is_coordinated: bool,
+}
+
+/// How the cluster knows that the client had work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Measure {
+    /// The timestamp of a batch.
+    RecordAge,
+    /// A guess: the client wrote steadily, and then to no partition.
+    Silence,
+    /// The records were in the log.
+    Backlog,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Stall {
+    pause: Pause,
+    since: Millis,
+}
+
+impl Stall {
+    fn length(&self) -> Millis {
+        self.pause.at.saturating_sub(self.since)
+    }
+}
+
+pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
+    let limit = facts.expected.max_stall.map(to_millis);
+    let floor = limit.map_or(MIN_STALL, |limit| limit.saturating_add(1).min(MIN_STALL));
+    let mut usual = HashMap::<(ClientIndex, Measure), (u32, Millis)>::new();
+    let mut stalls = SortedMap::<(ClientIndex, Measure), Vec<Stall>>::new();
+    for pause in pauses(facts) {
+        let (samples, longest) = usual.entry((pause.client, pause.measure)).or_default();
+        let overlaps = |fault: &SeenFault| {
+            fault.from <= pause.at
+                && fault.to.is_none_or(|to| to + MIN_STALL >= pause.wanted_at.min(pause.previous_at))
+        };
+        if !facts.journal.faults.iter().any(overlaps) {
+            (*samples, *longest) = (*samples + 1, (*longest).max(pause.at.saturating_sub(pause.wanted_at)));
+            continue;
+        }
+        let is_long = |since: Millis| pause.at.saturating_sub(since) >= floor.max(longest.saturating_mul(2));
+        let waits_since = pause.wanted_at.max(pause.previous_at);
+        if *samples >= MIN_SAMPLES && is_long(waits_since) {
+            let since = waits_since.max(servable_at(facts, &pause));
+            if is_long(since) {
+                stalls.entry((pause.client, pause.measure)).or_default().push(Stall { pause, since });
+            }
+        }
+    }
+    let longest = |stalls: &[Stall]| stalls.iter().map(Stall::length).max().unwrap_or(0);
+    let certain = stalls.iter().filter(|((_, measure), _)| *measure != Measure::Silence);
+    let certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
+    // A program that reads nothing writes nothing. That is one stall.
+    let reported = stalls
+        .iter()
+        .filter(|((_, measure), stalls)| *measure != Measure::Silence || longest(stalls) > certain * 2);
+    let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
+    findings.extend(facts.scenarios.iter().filter_map(|played| late_start(facts, played, floor)));
+    for finding in &mut findings {
+        finding.fails = limit.is_some_and(|limit| finding.count > limit);
+    }
+    findings
+}
+
+fn pauses(facts: &Facts) -> Vec<Pause> {
+    let mut appended = HashMap::<JournalPartition, SortedMap<i64, Millis>>::new();
+    let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
+    let mut pauses = Vec::new();
+    for JournalEvent { at, client, broker, deed } in &facts.journal.events {
+        if let Deed::Append(append) = deed
+            && !append.is_duplicate
+        {
+            appended.entry(append.partition).or_default().insert(*append.offsets.end(), *at);
+        }
+        let (Some(client), at, broker) = (*client, *at, *broker) else { continue };
+        let mut add = |measure, partition, wanted_at, previous_at, is_coordinated| {
+            pauses.push(Pause {
+                client,
+                measure,
+                partition,
+                broker,
+                wanted_at,
+                previous_at,
+                at,
+                is_coordinated,
+            });
+        };
+        match deed {
+            Deed::Append(append) => {
+                let created_at = facts.time_of(append.created_at_unix_ms);
+                let previous = last.insert((client, ClientRole::Writer, Some(append.partition)), at);
+                // A timestamp from before the journal, or none, does not tell when the client had the record.
+                if created_at > 0 {
+                    add(
+                        Measure::RecordAge,
+                        append.partition,
+                        created_at,
+                        previous.unwrap_or(created_at),
+                        append.is_transactional,
+                    );
+                }
+                if let Some(previous) = last.insert((client, ClientRole::Writer, None), at) {
+                    add(Measure::Silence, append.partition, previous, previous, true);
+                }
+            }
+            Deed::Fetch(fetch) => {
+                // The first fetch of a partition can follow any time in which another member had it.
+                let previous = last.insert((client, ClientRole::Reader, Some(fetch.partition)), at);
+                let batch =
+                    appended.get(&fetch.partition).and_then(|batches| batches.range(fetch.from..).next());
+                if let Some((previous, (_, appended_at))) =
+                    previous.zip(batch).filter(|_| fetch.to > fetch.from)
+                {
+                    let wanted_at = previous.max(*appended_at).max(stable_at(facts, fetch));
+                    add(Measure::Backlog, fetch.partition, wanted_at, previous, true);
+                }
+            }
+            _ => {}
+        }
+    }
+    pauses
+}
+
+/// When the last transaction ended that kept a `read_committed` consumer from this fetch's records.
+fn stable_at(facts: &Facts, fetch: &SeenFetch) -> Millis {
+    let Some(log) = facts.logs.get(&fetch.partition).filter(|_| fetch.reads_committed) else { return 0 };
+    let blocking = log.transactions.iter().filter(|txn| txn.offsets.contains(&fetch.from));
+    blocking.filter_map(|txn| txn.end).map(|(_, unix_ms)| facts.time_of(unix_ms)).max().unwrap_or(0)
+}
+
+/// Since when the cluster could have served the request that ends a pause.
+fn servable_at(facts: &Facts, pause: &Pause) -> Millis {
+    let journal = &facts.journal;
+    // Each epoch counts: acks=all also waits until a dead follower has left the ISR.
+    let elections = journal
+        .leaders
+        .iter()
+        .filter(|seen| seen.partition == pause.partition || (seen.is_internal && pause.is_coordinated));
+    let faults = journal.faults.iter().filter(|fault| fault.from <= pause.at && hinders(facts, fault, pause));
+    let first = journal.events.partition_point(|event| event.at < pause.previous_at);
+    let refusals = journal.events[first..].iter().take_while(|event| event.at <= pause.at).filter(|event| {
+        matches!(event.deed, Deed::Refusal { partition, code: ErrorCode::NOT_ENOUGH_REPLICAS, .. } if partition == pause.partition)
+    });
+    let times =
+        elections.map(|seen| seen.at).filter(|at| *at <= pause.at).chain(refusals.map(|event| event.at));
+    times.chain(faults.map(|fault| fault.to.unwrap_or(pause.at).min(pause.at))).max().unwrap_or(0)
+}
+
+fn hinders(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
+    match &fault.hindrance {
+        Hindrance::Nothing => false,
+        Hindrance::Brokers(ids) => ids.contains(&pause.broker),
+        Hindrance::AllBrokers | Hindrance::Crash => true,
+        Hindrance::Client(id) => facts.name(pause.client).id == *id,
+    }
+}
+
+/// Whether the partition had another leader or none during a pause.
+fn has_moved(facts: &Facts, pause: &Pause) -> bool {
+    let leaders = || facts.journal.leaders.iter().filter(|seen| seen.partition == pause.partition);
+    let before = leaders().rfind(|seen| seen.at <= pause.previous_at);
+    let during = leaders().filter(|seen| (pause.previous_at..=pause.at).contains(&seen.at));
+    before.into_iter().chain(during).any(|seen| seen.leader != pause.broker)
+}
+
+fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
+    let mut worst = SortedMap::<JournalPartition, Stall>::new();
+    for stall in stalls {
+        let known = worst.entry(stall.pause.partition).or_insert(*stall);
+        if stall.length() > known.length() {
+            *known = *stall;
+        }
+    }
+    let mut worst: Vec<Stall> = worst.values().copied().collect();
+    worst.sort_by_key(|stall| std::cmp::Reverse(stall.length()));
+    let to_place = |stall: &Stall| Evidence {
+        from_ms: Some(stall.since),
+        ..facts.place(stall.pause.partition, None, Some(stall.pause.at))
+    };
+    let (stall, others) = worst.split_first()?;
+    let (pause, name, time, place) =
+        (stall.pause, facts.name(stall.pause.client), seconds(stall.length()), to_place(stall));
+    let after =
+        if has_moved(facts, &pause) { "after it had a new leader" } else { "although its leader was there" };
+    let mut summary = match pause.measure {
+        Measure::RecordAge => format!("{name} wrote nothing to {place} for {time} {after}."),
+        Measure::Backlog => format!("{name} read nothing from {place} for {time} {after}."),
+        Measure::Silence => format!("{name} wrote nothing for {time} while the cluster could serve it."),
+    };
+    let untouched = others.iter().filter(|stall| !has_moved(facts, &stall.pause)).count() as u64;
+    if untouched > 0 && pause.measure != Measure::Silence {
+        summary = format!(
+            "{summary} It also stalled on {} whose leader did not change.",
+            count_of(untouched, "partition")
+        );
+    }
+    let during =
+        |fault: &&SeenFault| fault.from <= pause.at && fault.to.is_none_or(|to| to >= pause.previous_at);
+    let silent =
+        facts.journal.faults.iter().filter(during).find(|fault| fault.what.starts_with("black hole"));
+    let mut finding = Finding::new(FindingKind::Stalled, Some(name), stall.length(), summary)
+        .at(worst.iter().map(to_place).collect());
+    if let Some(fault) = silent {
+        let broker = fault.hindrance.brokers().first().copied().unwrap_or(-1);
+        let end = if fault.to.is_some_and(|to| to <= pause.at) {
+            ", and went on only after that host was back"
+        } else {
+            ""
+        };
+        let remedy =
+            if pause.measure == Measure::Backlog { Remedy::ReadTimeout } else { Remedy::WriteTimeout };
+        finding = finding
+            .probably(format!("It probably waited for the silent broker {broker}{end}."))
+            .mended_by(remedy);
+    } else if facts
+        .journal
+        .faults
+        .iter()
+        .filter(during)
+        .any(|fault| hinders(facts, fault, &pause) && !fault.hindrance.brokers().is_empty())
+    {
+        let cause = format!("It probably waited before it connected to broker {} again.", pause.broker);
+        finding = finding.probably(cause).mended_by(Remedy::ReconnectBackoff);
+    } else if pause.measure == Measure::Silence {
+        finding = finding.probably("It probably had records to write: before the fault it wrote steadily.");
+    }
+    Some(finding)
+}
+
+/// Measures the start of a program whose first bootstrap address is silent.
+fn late_start(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Option<Finding> {
+    let started_at = played.program_started_ms.filter(|_| played.scenario == Scenario::DeadBootstrapHost)?;
+    let is_work = |event: &&JournalEvent| {
+        matches!(event.deed, Deed::Append(_) | Deed::Fetch(_)) && event.at >= started_at
+    };
+    let (client, at) =
+        facts.journal.events.iter().filter(is_work).find_map(|event| Some((event.client?, event.at)))?;
+    let startup = facts.expected.startup_time.map(to_millis);
+    let (time, usual) = (at - started_at, startup.unwrap_or(USUAL_STARTUP));
+    let stall = time.checked_sub(usual).filter(|stall| *stall >= floor.max(usual))?;
+    let name = facts.name(client);
+    let compared = match startup {
+        Some(startup) => format!("with all hosts there it needed {}", seconds(startup)),
+        None => "its usual time for that is not known".to_owned(),
+    };
+    let summary = format!("{name} began to work {} after its start; {compared}.", seconds(time));
+    let finding = Finding::new(FindingKind::Stalled, Some(name), stall, summary);
+    Some(
+        finding
+            .probably("It probably waited for the silent bootstrap address.")
+            .mended_by(Remedy::SetupTimeout),
+    )
+}

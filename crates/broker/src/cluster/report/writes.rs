@@ -1,0 +1,160 @@
+//! The findings about producers: lost records, and records that were written twice.
+
+use std::collections::HashMap;
+
+use milena_collections::{SortedMap, SortedSet};
+
+use super::advice::Remedy;
+use super::facts::{Facts, count_of, join_places, name_places};
+use super::logs::RecordDigest;
+use super::types::{Evidence, Finding, FindingKind};
+use crate::faults::journal::{ClientIndex, Deed, JournalEvent, SeenAppend};
+
+#[derive(Default)]
+struct Loss {
+    records: u64,
+    places: Vec<Evidence>,
+    brokers: SortedSet<i32>,
+}
+
+/// Finds records that were acknowledged, or received with acks=0, and that the leader does not have.
+pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
+    let mut losses = SortedMap::<(ClientIndex, i16), Loss>::new();
+    let last_election: SortedMap<_, _> =
+        facts.journal.leaders.iter().map(|seen| (seen.partition, seen.at)).collect();
+    let mut unknown = 0;
+    for event in &facts.journal.events {
+        let Some(client) = event.client else { continue };
+        let (partition, offsets, records, acks) = match &event.deed {
+            Deed::Append(append) if append.is_acknowledged || append.acks == 0 => {
+                let Some(log) = facts.logs.get(&append.partition) else { continue };
+                match log.has_kept(append) {
+                    Some(false) => {}
+                    None if append.acks >= 0 && last_election.get(&append.partition) > Some(&event.at) => {
+                        unknown += append.records();
+                        continue;
+                    }
+                    Some(true) | None => continue,
+                }
+                let offsets = *append.offsets.start()..append.offsets.end() + 1;
+                (append.partition, Some(offsets), append.records(), append.acks)
+            }
+            Deed::Refusal { partition, records, acks: 0, .. } if facts.logs.contains_key(partition) => {
+                (*partition, None, *records, 0)
+            }
+            _ => continue,
+        };
+        let loss = losses.entry((client, acks)).or_default();
+        loss.records += records;
+        loss.places.push(facts.place(partition, offsets, Some(event.at)));
+        loss.brokers.insert(event.broker);
+    }
+    if unknown > 0 {
+        let records = count_of(unknown, "record");
+        gaps.push(format!(
+            "retention or compaction has removed the offsets of {records} that a new leader may have lost"
+        ));
+    }
+    losses.into_iter().map(|((client, acks), loss)| describe_loss(facts, client, acks, loss)).collect()
+}
+
+fn describe_loss(facts: &Facts, client: ClientIndex, acks: i16, loss: Loss) -> Finding {
+    let (name, places) = (facts.name(client), join_places(loss.places));
+    let records = count_of(loss.records, if acks == 0 { "record" } else { "acknowledged record" });
+    let summary = format!("{name} lost {records}: {}.", name_places(&places));
+    let finding = Finding::new(FindingKind::Lost, Some(name), loss.records, summary).at(places);
+    let ids: Vec<String> = loss.brokers.iter().map(i32::to_string).collect();
+    let brokers = format!("broker {}", ids.join(" and "));
+    match acks {
+        0 => finding
+            .because(format!("It sends with acks=0, so it did not learn that the records for {brokers} were not kept."))
+            .mended_by(Remedy::AcksAll),
+        1 => finding
+            .because(format!("It sends with acks=1, so {brokers} acknowledged them before a follower had them."))
+            .mended_by(Remedy::AcksAll),
+        _ => finding.because(
+            "It sends with acks=all, so the cause is in the cluster: check the topic's replicas, min.insync.replicas and \
+             unclean.leader.election.enable.",
+        ),
+    }
+}
+
+/// A committed record of a client, with its batch.
+#[derive(Clone, Copy)]
+struct Written<'a> {
+    event: &'a JournalEvent,
+    append: &'a SeenAppend,
+    record: &'a RecordDigest,
+    is_acknowledged: bool,
+}
+
+/// Finds records that the log has kept without an acknowledgement, and that their client wrote again.
+///
+/// A retry can have other batches, timestamps and partitions, so records are compared by their content.
+pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
+    let acknowledged: SortedSet<_> = facts
+        .appends()
+        .filter(|(_, append)| append.is_duplicate && append.is_acknowledged)
+        .map(|(_, append)| (append.partition, *append.offsets.start()))
+        .collect();
+    let mut by_content = HashMap::<_, Vec<Written<'_>>>::new();
+    for (event, append) in facts.appends().filter(|(_, append)| !append.is_duplicate) {
+        let (Some(client), Some(log)) = (event.client, facts.logs.get(&append.partition)) else { continue };
+        let offsets = *append.offsets.start()..append.offsets.end() + 1;
+        if log.has_kept(append) != Some(true)
+            || !log.batches_in(offsets.clone()).all(|batch| log.is_committed(batch))
+        {
+            continue;
+        }
+        let is_acknowledged = append.is_acknowledged
+            || append.acks == 0
+            || acknowledged.contains(&(append.partition, offsets.start));
+        for record in log.records_in(offsets) {
+            let copies = by_content.entry((client, append.partition.topic, record.content)).or_default();
+            copies.push(Written { event, append, record, is_acknowledged });
+        }
+    }
+    let mut repeated = SortedMap::<(ClientIndex, bool), Vec<Evidence>>::new();
+    for ((client, ..), copies) in &by_content {
+        for Written { event, append, record, .. } in retries(facts, copies) {
+            let place = facts.place(append.partition, Some(record.offset..record.offset + 1), Some(event.at));
+            repeated.entry((*client, append.producer_id >= 0)).or_default().push(place);
+        }
+    }
+    let findings = repeated.into_iter().map(|((client, is_idempotent), places)| {
+        let (name, count, places) = (facts.name(client), places.len() as u64, join_places(places));
+        let summary = format!("{name} wrote {} twice: {}.", count_of(count, "record"), name_places(&places));
+        let finding = Finding::new(FindingKind::Twice, Some(name), count, summary).at(places);
+        let finding = finding.failing(facts.expected.is_exactly_once);
+        if is_idempotent {
+            finding.because("It got no acknowledgement, and sent them again with another producer id, epoch or sequence number.")
+        } else {
+            finding.because("It got no acknowledgement, and sent them again without idempotence.").mended_by(Remedy::Idempotence)
+        }
+    });
+    findings.collect()
+}
+
+/// Returns the copies of one content that repeat an earlier copy without an acknowledgement.
+fn retries<'a>(facts: &Facts, copies: &[Written<'a>]) -> Vec<Written<'a>> {
+    // A client that sends equal records on purpose has acknowledgements for several. Only the timestamp then marks a retry.
+    let is_common = copies.iter().filter(|copy| copy.is_acknowledged).count() > 1
+        || copies.iter().rev().skip(1).any(|copy| copy.is_acknowledged);
+    let mut waiting = HashMap::<Option<i64>, Vec<Written<'a>>>::new();
+    let mut retries = Vec::new();
+    for copy in copies {
+        let originals = waiting.entry(is_common.then_some(copy.record.timestamp)).or_default();
+        // The first one, because the last ones can be in the same batch.
+        if let Some(original) = originals.first().filter(|original| !std::ptr::eq(original.event, copy.event))
+        {
+            if !facts.has_crashed(copy.event.client, original.event.at, copy.event.at) {
+                retries.push(*copy);
+            }
+            originals.remove(0);
+        }
+        if !copy.is_acknowledged {
+            originals.push(*copy);
+        }
+    }
+    retries
+}

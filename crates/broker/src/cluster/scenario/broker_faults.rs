@@ -1,0 +1,225 @@
+//! The scenarios that take brokers away, or disturb their responses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_collections::SortedMap;
+use milena_protocol::ApiKey;
+use milena_protocol::messages::MetadataRequest;
+use rand::seq::SliceRandom;
+use tokio::time::sleep;
+
+use super::stage::{Halt, Stage, not_tested};
+use crate::faults::journal::{ClientRole, Coordinated, Hindrance, JournalStatus, Work};
+use crate::faults::{FaultGuard, Intercept, InterceptAction, Undo};
+
+/// Longer than the timeouts of the common libraries: librdkafka waits 60 s.
+const DEAD_HOST_HOLD: Duration = Duration::from_secs(70);
+const STALE_METADATA_HOLD: Duration = Duration::from_secs(15);
+const OUTAGE_HOLD: Duration = Duration::from_secs(10);
+/// How long a leader without followers goes on after its first append.
+const UNREPLICATED_HOLD: Duration = Duration::from_millis(700);
+/// The longest time between two restarts, for a client that has not found the new leaders yet.
+const RESTART_HOLD: Duration = Duration::from_secs(5);
+const LOST_RESPONSES: usize = 3;
+/// The retry of a lost response must succeed before the next one is lost.
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
+const ANY_WORK: &str = "kept working on";
+
+fn is_write(work: &Work) -> bool {
+    work.role == ClientRole::Writer
+}
+
+impl Stage<'_> {
+    /// Like [`wait_for_work`](Self::wait_for_work), for any work.
+    pub(super) async fn wait_for_any_work(&self) -> Result<Vec<Work>, Halt> {
+        self.wait_for_work(ANY_WORK, |_| true).await
+    }
+
+    pub(super) async fn dead_host(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let (leader, touched) = self.choose_leader(&work)?;
+        let silence = self.cluster.black_hole(leader)?;
+        let since = self.kill(leader)?;
+        self.hold_until_recovered(DEAD_HOST_HOLD, &touched, since).await;
+        drop(silence);
+        self.finish(&touched, since).await?;
+        self.expect_use(&touched, since)
+    }
+
+    pub(super) async fn dead_bootstrap_host(&mut self) -> Result<(), Halt> {
+        let [first, _, ..] = self.cluster.broker_ids()[..] else {
+            self.start_program();
+            return not_tested("the cluster has only one bootstrap address");
+        };
+        let silence = self.cluster.black_hole(first)?;
+        let since = self.kill(first)?;
+        self.wait_for_failover(first).await?;
+        self.start_program();
+        let has_begun = |status: &JournalStatus| {
+            let is_new = |work: &Work| {
+                status.clients.get(work.client.0).is_some_and(|client| client.first_request_at > since)
+            };
+            status.work.iter().any(|work| work.count > 0 && is_new(work))
+        };
+        if self.until(self.hold.unwrap_or(DEAD_HOST_HOLD).min(self.timeout), has_begun).await {
+            // The program's other clients start in this time.
+            self.wait_for_any_work().await.ok();
+            return Ok(());
+        }
+        drop(silence);
+        self.restore().await?;
+        if self.until(self.timeout, has_begun).await {
+            return Ok(());
+        }
+        not_tested(format!("no new client wrote to or read from {}", self.describe_topic()))
+    }
+
+    pub(super) async fn unreplicated_leader_dies(&mut self) -> Result<(), Halt> {
+        let mut work = self.wait_for_work("wrote to", is_write).await?;
+        work.retain(is_write);
+        let (leader, touched) = self.choose_leader(&work)?;
+        let (held, held_at) = (self.hold_replication(leader, &work), self.now());
+        let is_hurt = |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
+        if !self.wait_for_need(|status| status.work.iter().any(is_hurt)).await {
+            return not_tested(format!("no client wrote to broker {leader} while it had no followers"));
+        }
+        sleep(self.hold.unwrap_or(UNREPLICATED_HOLD)).await;
+        let since = self.kill(leader)?;
+        self.wait_for_failover(leader).await?;
+        drop(held);
+        self.finish(&touched, since).await
+    }
+
+    /// Keeps the new records of the written topics from the followers of `leader`. A cut of its network would also stop the commits and the
+    /// input of the client, which would then have nothing to write.
+    fn hold_replication(&self, leader: i32, work: &[Work]) -> FaultGuard {
+        let topics: SortedMap<_, _> =
+            work.iter().map(|work| (work.partition.topic, self.topic_of(work))).collect();
+        let partitions: Vec<(String, i32)> = topics
+            .values()
+            .flat_map(|topic| {
+                (0..self.cluster.partition_count(topic).unwrap_or(0)).map(|number| (topic.clone(), number))
+            })
+            .collect();
+        let (intercepts, brokers) = (Arc::clone(&self.cluster.intercepts), vec![leader]);
+        let set = move |broker| {
+            for (topic, number) in &partitions {
+                intercepts.partitions.change(topic, *number, |mocked| mocked.unreplicated_on = broker);
+            }
+        };
+        set(Some(leader));
+        let undo: Undo = Box::new(move || set(None));
+        self.cluster.guard(
+            format!("cut leader {leader} from its followers"),
+            Hindrance::Brokers(brokers),
+            vec![undo],
+            None,
+        )
+    }
+
+    pub(super) async fn lost_acknowledgements(&mut self) -> Result<(), Halt> {
+        let awaits_response = |work: &Work| is_write(work) && work.acks != 0;
+        let mut work = self.wait_for_work("waited for acknowledgements from", awaits_response).await?;
+        work.retain(awaits_response);
+        let mut since = None;
+        for _ in 0..LOST_RESPONSES {
+            let topics: Vec<_> = work.iter().map(|work| self.topic_of(work)).collect();
+            let intercept =
+                Intercept::on(ApiKey::Produce).topic(self.choose(topics).unwrap_or_default()).times(1);
+            let fault = self.cluster.intercept(intercept, InterceptAction::disconnect_after_handling())?;
+            if !self.wait_for_need(|_| fault.hits() > Some(0)).await {
+                break;
+            }
+            drop(fault);
+            let hit_at = *since.insert(self.now());
+            sleep(RETRY_PAUSE).await;
+            self.hold_until_recovered(RESTART_HOLD, &work, hit_at).await;
+        }
+        let Some(since) = since else { return not_tested("no client wrote after the fault had begun") };
+        self.finish(&work, since).await
+    }
+
+    pub(super) async fn rolling_restart(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let (mut brokers, began_at) = (self.cluster.running(), self.now());
+        brokers.shuffle(&mut self.random);
+        let mut since = began_at;
+        for id in brokers {
+            let mut touched = self.recent_work();
+            touched.retain(|work| work.broker == id);
+            since = self.stop(id).await?;
+            sleep(RETRY_PAUSE).await;
+            self.restore().await?;
+            self.hold_until_recovered(RESTART_HOLD, &touched, since).await;
+        }
+        self.finish(&work, since).await?;
+        self.expect_use(&work, since)
+    }
+
+    pub(super) async fn stale_metadata(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let status = self.status();
+        let asked = work.iter().filter_map(|work| status.clients.get(work.client.0)?.metadata_broker);
+        let stale =
+            self.choose(asked).or_else(|| self.cluster.running().first().copied()).unwrap_or_default();
+        // A client that keeps its connection to the stale broker asks it again.
+        let elsewhere: Vec<Work> = work.iter().filter(|work| work.broker != stale).copied().collect();
+        let (leader, touched) = self.choose_leader(if elsewhere.is_empty() { &work } else { &elsewhere })?;
+        let frozen = self.cluster.registry.cluster_state();
+        let freeze = InterceptAction::change::<MetadataRequest>(move |response| {
+            for topic in &mut response.topics {
+                for partition in &mut topic.partitions {
+                    let name = topic.name.as_deref().unwrap_or_default();
+                    if let Some(old) = frozen.partition(name, partition.partition_index) {
+                        (partition.leader_id, partition.leader_epoch) = (old.leader, old.leader_epoch);
+                        partition.isr_nodes.clone_from(&old.isr);
+                    }
+                }
+            }
+        });
+        let (what, intercept) =
+            (format!("stale metadata on {stale}"), Intercept::on(ApiKey::Metadata).broker(stale));
+        let fault = self.cluster.intercept_as(what, Hindrance::Nothing, intercept, freeze)?;
+        let since = self.stop(leader).await?;
+        self.restore().await?;
+        self.hold_until_recovered(STALE_METADATA_HOLD, &touched, since).await;
+        drop(fault);
+        self.finish(&touched, since).await?;
+        self.expect_use(&touched, since)
+    }
+
+    pub(super) async fn coordinator_dies(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let commit = self.wait_for_commit(&work).await?;
+        if self.cluster.running().len() < 2 {
+            return not_tested("no other broker can become the coordinator");
+        }
+        let api =
+            if matches!(commit.of, Coordinated::Group(_)) { ApiKey::OffsetCommit } else { ApiKey::EndTxn };
+        let held = self
+            .cluster
+            .intercept(Intercept::on(api).broker(commit.broker), InterceptAction::lose_request())?;
+        if !self.wait_for_need(|_| held.hits() > Some(0)).await {
+            return not_tested("no client committed after the fault had begun");
+        }
+        let since = self.kill(commit.broker)?;
+        drop(held);
+        let has_committed = |status: &JournalStatus| {
+            status.commits.iter().any(|last| last.of == commit.of && last.at > since)
+        };
+        self.until(self.hold.unwrap_or(STALE_METADATA_HOLD), has_committed).await;
+        self.finish(&work, since).await
+    }
+
+    pub(super) async fn outage(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let mut since = 0;
+        for id in self.cluster.running() {
+            since = self.kill(id)?;
+        }
+        sleep(self.hold.unwrap_or(OUTAGE_HOLD)).await;
+        self.finish(&work, since).await?;
+        self.expect_use(&work, since)
+    }
+}

@@ -1,0 +1,149 @@
+//! [`Scenario`]: the list of the scenarios, with their names.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::faults::journal::ClientName;
+
+/// A short play of faults that is known to hurt careless clients. See [`EmbeddedCluster::play`](crate::EmbeddedCluster::play).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Scenario {
+    /// The packets of a leader's host vanish, until the client uses the new leader, or for 70 s.
+    DeadHost,
+    /// The first bootstrap address is silent before the program starts. Start the client while this scenario plays.
+    DeadBootstrapHost,
+    /// A leader is cut from its followers, acknowledges what it may, and is killed.
+    UnreplicatedLeaderDies,
+    /// Writes succeed, and the connection closes before their responses.
+    LostAcknowledgements,
+    /// Each broker stops and returns in turn.
+    RollingRestart,
+    /// One broker's metadata stays behind while leaders move, until the client uses the new leaders, or for 15 s.
+    StaleMetadata,
+    /// The coordinator of the group or transaction is killed during a commit.
+    CoordinatorDies,
+    /// Another member, with the group's protocol and subscription, joins, holds partitions without reading for 2 s, and leaves.
+    Rebalance,
+    /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) for good. A [`Program`] is
+    /// killed and started again instead. The cluster expires the dead member at once.
+    ///
+    /// [`Program`]: crate::Program
+    ClientCrashes,
+    /// All brokers are away for 10 s.
+    Outage,
+}
+
+impl Scenario {
+    /// All scenarios.
+    pub const ALL: [Self; 10] = [
+        Self::DeadHost,
+        Self::DeadBootstrapHost,
+        Self::UnreplicatedLeaderDies,
+        Self::LostAcknowledgements,
+        Self::RollingRestart,
+        Self::StaleMetadata,
+        Self::CoordinatorDies,
+        Self::Rebalance,
+        Self::ClientCrashes,
+        Self::Outage,
+    ];
+
+    /// Its name on the command line, such as `dead-host`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        self.texts().0
+    }
+
+    /// What happens, in one line.
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        self.texts().1
+    }
+
+    fn texts(self) -> (&'static str, &'static str) {
+        match self {
+            Self::DeadHost => ("dead-host", "the packets of a leader's host vanish"),
+            Self::DeadBootstrapHost => {
+                ("dead-bootstrap-host", "the first bootstrap address is silent before the program starts")
+            }
+            Self::UnreplicatedLeaderDies => (
+                "unreplicated-leader-dies",
+                "a leader is cut from its followers, acknowledges what it may, and is killed",
+            ),
+            Self::LostAcknowledgements => {
+                ("lost-acknowledgements", "writes succeed, and the connection closes before their responses")
+            }
+            Self::RollingRestart => ("rolling-restart", "each broker stops and returns in turn"),
+            Self::StaleMetadata => {
+                ("stale-metadata", "one broker's metadata stays behind while leaders move")
+            }
+            Self::CoordinatorDies => {
+                ("coordinator-dies", "the coordinator of the group or transaction is killed")
+            }
+            Self::Rebalance => {
+                ("rebalance", "another member joins, holds partitions without reading, and leaves")
+            }
+            Self::ClientCrashes => {
+                ("client-crashes", "the client crashes just after a commit, while its writes are held")
+            }
+            Self::Outage => ("outage", "all brokers are away for 10 s"),
+        }
+    }
+}
+
+impl fmt::Display for Scenario {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+/// A name that no [`Scenario`] has.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("unknown scenario `{0}`: use one of {all}", all = Scenario::ALL.map(Scenario::name).join(", "))]
+pub struct UnknownScenario(String);
+
+impl FromStr for Scenario {
+    type Err = UnknownScenario;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        Self::ALL
+            .into_iter()
+            .find(|scenario| scenario.name() == name)
+            .ok_or_else(|| UnknownScenario(name.to_owned()))
+    }
+}
+
+/// A scenario that has ended. Its times are milliseconds since the journal started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlayedScenario {
+    /// The scenario.
+    pub scenario: Scenario,
+    /// The seed of its choices.
+    pub seed: u64,
+    /// When it began to wait for a client.
+    pub from_ms: u64,
+    /// When it ended.
+    pub to_ms: u64,
+    /// When it started the program, or was ready for a new client.
+    pub program_started_ms: Option<u64>,
+    /// The reason, if it met no traffic that it could hurt.
+    pub not_tested: Option<String>,
+    /// A client that did not work again, with the milliseconds that the scenario waited for it.
+    pub stuck: Option<(ClientName, u64)>,
+}
+
+/// A program that a scenario starts and kills, like the command of `milena check`. All clients of the cluster belong to it.
+pub trait Program: Sync {
+    /// Starts it. A scenario calls this at its beginning, and after [`kill`](Self::kill).
+    fn start(&self);
+
+    /// Ends it without a warning, like kill −9.
+    fn kill(&self);
+
+    /// Whether it has ended by itself, or has no more work. The scenario then no longer waits for it.
+    fn is_done(&self) -> bool;
+}

@@ -1,0 +1,140 @@
+//! The scenarios that change the members of a group.
+
+use std::time::Duration;
+
+use milena_protocol::ApiKey;
+use tokio::time::sleep;
+
+use super::intruder::Intruder;
+use super::stage::{Halt, Stage, not_tested};
+use crate::faults::journal::{ClientRole, Coordinated, Hindrance, JournalStatus, LastCommit, Millis, Work};
+use crate::faults::{FaultGuard, Intercept, InterceptAction};
+
+const REBALANCE_HOLD: Duration = Duration::from_secs(2);
+/// How long writes are held for a commit that passes them. Most libraries commit every 5 s.
+const CRASH_HOLD: Duration = Duration::from_secs(6);
+/// A commit in this time after the first held write may be from before it.
+const COMMIT_MARGIN_MS: Millis = 300;
+/// The brokers read the last requests of a killed program in this time.
+const LAST_REQUESTS: Duration = Duration::from_millis(300);
+
+impl Stage<'_> {
+    /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of `work`.
+    pub(super) async fn wait_for_commit(&mut self, work: &[Work]) -> Result<LastCommit, Halt> {
+        let is_new = |commit: &LastCommit| commit.at >= self.began_at;
+        self.wait_for_need(|status| status.commits.iter().any(is_new)).await;
+        let mut commits = self.status().commits;
+        commits.retain(is_new);
+        // The offsets of a transaction arrive just before its end.
+        if !commits.is_empty() {
+            sleep(LAST_REQUESTS).await;
+            commits = self.status().commits;
+            commits.retain(is_new);
+        }
+        let rank = |commit: &LastCommit| {
+            (
+                work.iter().any(|work| work.client == commit.client),
+                matches!(commit.of, Coordinated::Transaction(_)),
+            )
+        };
+        let best = commits.iter().map(rank).max();
+        let chosen = self.choose(
+            commits.iter().filter(|commit| Some(rank(commit)) == best).map(|commit| commit.of.clone()),
+        );
+        match commits.into_iter().find(|commit| Some(&commit.of) == chosen.as_ref()) {
+            Some(commit) => Ok(commit),
+            None => not_tested("no client committed offsets or ended a transaction"),
+        }
+    }
+
+    /// Returns a group with members that have partitions. Prefers one that reads the scenario's topic.
+    async fn choose_group(&mut self) -> Result<String, Halt> {
+        let mut groups = Vec::new();
+        for id in self.cluster.groups().await? {
+            let members = self.cluster.group(&id).await?.members;
+            let topics = || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
+            if topics().next().is_some() {
+                groups.push((topics().any(|topic| Some(topic) == self.topic.as_ref()), id));
+            }
+        }
+        let reads_topic = groups.iter().any(|(reads_topic, _)| *reads_topic);
+        let best = groups.into_iter().filter(|group| group.0 == reads_topic).map(|(_, id)| id);
+        self.choose(best).map_or_else(|| not_tested("no client is a member of a consumer group"), Ok)
+    }
+
+    pub(super) async fn rebalance(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let group = self.choose_group().await?;
+        let fault = self.cluster.guard(
+            format!("another member in group {group}"),
+            Hindrance::AllBrokers,
+            Vec::new(),
+            None,
+        );
+        let intruder =
+            Intruder { cluster: self.cluster, group: &group, hold: self.hold.unwrap_or(REBALANCE_HOLD) };
+        let held = intruder.visit(self.timeout).await;
+        drop(fault);
+        let since = self.now();
+        self.finish(&work, since).await?;
+        held.map_err(|reason| Halt::NotTested(format!("the other member of group {group} {reason}")))?;
+        self.expect_use(&work, since)
+    }
+
+    pub(super) async fn client_crashes(&mut self) -> Result<(), Halt> {
+        let work = self.wait_for_any_work().await?;
+        let commit = self.wait_for_commit(&work).await?;
+        let client_id = self
+            .status()
+            .clients
+            .get(commit.client.0)
+            .map(|client| client.name.id.clone())
+            .unwrap_or_default();
+        // A transaction must have records in the log to block readers. So its end is held, and not its writes.
+        let is_transaction = matches!(commit.of, Coordinated::Transaction(_));
+        let mut intercept = Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce });
+        if self.program.is_none() {
+            intercept = intercept.client_id(&client_id);
+        }
+        let is_held = |work: &Work| {
+            work.role == ClientRole::Writer && (self.program.is_some() || work.client == commit.client)
+        };
+        let has_writes = is_transaction || self.cluster.journal.status().work.iter().any(is_held);
+        let held = self.cluster.intercept(intercept, InterceptAction::lose_request())?;
+        if has_writes && !self.wait_for_need(|_| held.hits() > Some(0)).await {
+            return not_tested("the client wrote nothing after the fault had begun");
+        }
+        if !is_transaction {
+            let after = self.now() + COMMIT_MARGIN_MS;
+            let has_committed = |status: &JournalStatus| {
+                status.commits.iter().any(|last| last.of == commit.of && last.at > after)
+            };
+            self.until(self.hold.unwrap_or(CRASH_HOLD), has_committed).await;
+        }
+        if self.program.is_some() {
+            return self.restart_program(held).await;
+        }
+        self.cluster.cut_client(&client_id)?.keep();
+        drop(held);
+        self.cluster.expire_client(&client_id).await?;
+        Ok(())
+    }
+
+    async fn restart_program(&self, held: FaultGuard) -> Result<(), Halt> {
+        let Some(program) = self.program else { return Ok(()) };
+        let crash =
+            self.cluster.guard("the program is killed".to_owned(), Hindrance::Crash, Vec::new(), None);
+        program.kill();
+        sleep(LAST_REQUESTS).await;
+        drop(held);
+        self.cluster.expire_members(None).await?;
+        let since = self.now();
+        program.start();
+        self.until(self.timeout, |status| status.clients.iter().any(|client| client.connected_at >= since))
+            .await;
+        drop(crash);
+        // The program may have nothing to do: its input is committed, or it reads from the end. The caller judges what is left.
+        self.until(self.timeout, |status| status.work.iter().any(|work| work.last_at > since)).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,229 @@
+//! [`Intruder`]: a member that joins a group, holds partitions without reading, and leaves. It calls the coordinator directly.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
+use milena_protocol::messages::{
+    ConsumerGroupHeartbeatRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cluster::EmbeddedCluster;
+use crate::coordinator::group::{
+    ConsumerHeartbeat, GroupDescription, JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup,
+    decode_embedded, encode_embedded,
+};
+use crate::node::BrokerContext;
+use crate::tasks::random_uuid;
+
+/// Assignors sort the members by id. The first one gets a partition even if there is only one.
+const CLIENT_ID: &str = "0-milena-scenario";
+const CLIENT_HOST: &str = "/127.0.0.1";
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long it waits for partitions in a stable group. With the cooperative protocols, they come after the others' next heartbeat.
+const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Why a visit has tested nothing. It completes a sentence about the intruder.
+type VisitResult = Result<(), String>;
+
+fn refused(code: ErrorCode) -> String {
+    format!("was refused with {code}")
+}
+
+pub(super) struct Intruder<'a> {
+    pub(super) cluster: &'a EmbeddedCluster,
+    pub(super) group: &'a str,
+    pub(super) hold: Duration,
+}
+
+/// Decides when the intruder leaves.
+struct Stay {
+    hold: Duration,
+    joined_at: Instant,
+    assigned_at: Option<Instant>,
+}
+
+impl Stay {
+    /// `None` while it stays.
+    fn check(&mut self, has_partitions: bool) -> Option<VisitResult> {
+        if has_partitions {
+            self.assigned_at.get_or_insert_with(Instant::now);
+        }
+        match self.assigned_at {
+            Some(at) => (at.elapsed() >= self.hold).then_some(Ok(())),
+            None => {
+                (self.joined_at.elapsed() >= ASSIGNMENT_TIMEOUT).then(|| Err("got no partition".to_owned()))
+            }
+        }
+    }
+}
+
+impl Intruder<'_> {
+    pub(super) async fn visit(&self, limit: Duration) -> VisitResult {
+        let visit = async {
+            let broker = self.cluster.group_coordinator(self.group).map_err(refused)?;
+            match broker.groups.describe(self.group.to_owned()).await.receive().await.map_err(refused)? {
+                Some(classic) => self.visit_classic(&broker, classic).await,
+                None => self.visit_consumer_group(&broker).await,
+            }
+        };
+        let visited = timeout(limit + self.hold, visit)
+            .await
+            .unwrap_or_else(|_| Err("could not join in time".to_owned()));
+        self.cluster.expire_client(CLIENT_ID).await.map_err(|error| format!("could not leave: {error}"))?;
+        visited
+    }
+
+    fn stay(&self) -> Stay {
+        Stay { hold: self.hold, joined_at: Instant::now(), assigned_at: None }
+    }
+
+    async fn visit_classic(&self, broker: &BrokerContext, group: GroupDescription) -> VisitResult {
+        let subscription = group
+            .members
+            .iter()
+            .find_map(|member| decode_embedded::<ConsumerProtocolSubscription>(&member.metadata));
+        let ConsumerProtocolSubscription { topics, user_data, .. } =
+            subscription.ok_or("found no subscription to copy")?;
+        // The data of a sticky assignor lists the partitions of the other member.
+        let user_data = user_data.filter(|_| !group.protocol.contains("sticky")).or(Some(Bytes::new()));
+        let subscription = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
+        let limits = &broker.config.groups;
+        let mut join = JoinGroup {
+            group_id: self.group.to_owned(),
+            member_id: String::new(),
+            instance_id: None,
+            client_id: CLIENT_ID.to_owned(),
+            client_host: CLIENT_HOST.to_owned(),
+            session_timeout: REBALANCE_TIMEOUT
+                .max(limits.min_session_timeout)
+                .min(limits.max_session_timeout),
+            rebalance_timeout: REBALANCE_TIMEOUT,
+            protocol_type: group.protocol_type,
+            protocols: vec![(group.protocol, encode_embedded(&subscription, 0).unwrap_or_default())],
+            require_known_member: false,
+            supports_skipping_assignment: false,
+        };
+        let mut stay = None;
+        loop {
+            let JoinResult::Joined(joined) =
+                broker.groups.join(join.clone()).await.receive().await.map_err(refused)?
+            else {
+                return Err(refused(ErrorCode::MEMBER_ID_REQUIRED));
+            };
+            join.member_id.clone_from(&joined.member_id);
+            if joined.leader == joined.member_id {
+                // It cannot run the group's assignor. After its return, the group's own member leads.
+                if joined.members.len() == 1 {
+                    return Err("was left alone".to_owned());
+                }
+                let member =
+                    LeavingMember { member_id: std::mem::take(&mut join.member_id), instance_id: None };
+                broker
+                    .groups
+                    .leave(self.group.to_owned(), vec![member])
+                    .await
+                    .receive()
+                    .await
+                    .map_err(refused)?;
+                continue;
+            }
+            let member = MemberInGeneration {
+                group_id: self.group.to_owned(),
+                member_id: joined.member_id,
+                instance_id: None,
+                generation: joined.generation,
+                supports_member_epochs: false,
+            };
+            match Self::hold_generation(broker, member, stay.get_or_insert_with(|| self.stay())).await {
+                Ok(visited) => return visited,
+                Err(ErrorCode::REBALANCE_IN_PROGRESS) => {}
+                Err(code) => return Err(refused(code)),
+            }
+        }
+    }
+
+    async fn hold_generation(
+        broker: &BrokerContext,
+        member: MemberInGeneration,
+        stay: &mut Stay,
+    ) -> Result<VisitResult, ErrorCode> {
+        let sync = SyncGroup {
+            group_id: member.group_id.clone(),
+            member_id: member.member_id.clone(),
+            instance_id: None,
+            generation: member.generation,
+            protocol_type: None,
+            protocol: None,
+            assignments: Vec::new(),
+        };
+        let assignment = broker.groups.sync(sync).await.receive().await?.assignment;
+        let topics = decode_embedded::<ConsumerProtocolAssignment>(&assignment)
+            .unwrap_or_default()
+            .assigned_partitions;
+        loop {
+            if let Some(visited) = stay.check(topics.iter().any(|topic| !topic.partitions.is_empty())) {
+                return Ok(visited);
+            }
+            sleep(HEARTBEAT_INTERVAL).await;
+            broker.groups.heartbeat(member.clone()).await.receive().await?;
+        }
+    }
+
+    async fn visit_consumer_group(&self, broker: &BrokerContext) -> VisitResult {
+        let group = broker
+            .groups
+            .describe_consumer_group(self.group.to_owned())
+            .await
+            .receive()
+            .await
+            .map_err(refused)?;
+        let other = group.members.into_iter().next().ok_or("found no subscription to copy")?;
+        let mut request = ConsumerGroupHeartbeatRequest {
+            group_id: self.group.to_owned(),
+            member_id: format!("{CLIENT_ID}-{}", random_uuid()),
+            member_epoch: 0,
+            rebalance_timeout_ms: i32::try_from(REBALANCE_TIMEOUT.as_millis()).unwrap_or(i32::MAX),
+            subscribed_topic_names: Some(other.subscribed_topic_names),
+            subscribed_topic_regex: other.subscribed_topic_regex.filter(|regex| !regex.is_empty()),
+            topic_partitions: Some(Vec::new()),
+            ..Default::default()
+        };
+        let mut stay = self.stay();
+        loop {
+            let heartbeat = ConsumerHeartbeat {
+                request: request.clone(),
+                client_id: CLIENT_ID.to_owned(),
+                client_host: CLIENT_HOST.to_owned(),
+                may_describe: Arc::new(|_| true),
+            };
+            let response =
+                broker.groups.consumer_heartbeat(heartbeat).await.receive().await.map_err(refused)?;
+            if !response.error_code.is_ok() {
+                return Err(refused(response.error_code));
+            }
+            request.member_epoch = response.member_epoch;
+            if let Some(assignment) = response.assignment {
+                let owned = assignment.topic_partitions.into_iter();
+                request.topic_partitions = Some(
+                    owned
+                        .map(|topic| TopicPartitions {
+                            topic_id: topic.topic_id,
+                            partitions: topic.partitions,
+                        })
+                        .collect(),
+                );
+            }
+            if let Some(visited) = stay
+                .check(request.topic_partitions.iter().flatten().any(|topic| !topic.partitions.is_empty()))
+            {
+                return visited;
+            }
+            sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Scenarios: short plays of faults that are known to hurt careless clients.
+//!
+//! Start with [`Play`]. Each scenario is a method of `Stage`. It waits until the journal shows a client at work, aims at the brokers of
+//! that client, plays, heals, and waits until the client works again. It judges nothing: that is the task of the report.
+
+mod broker_faults;
+mod catalog;
+mod group_faults;
+mod intruder;
+mod stage;
+
+use std::fmt;
+use std::future::IntoFuture;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use self::stage::{Halt, Stage};
+use super::{ClusterError, EmbeddedCluster};
+use crate::faults::journal::{ClientRole, to_millis};
+use crate::tasks::MAX_TIMEOUT;
+
+pub use self::catalog::{PlayedScenario, Program, Scenario, UnknownScenario};
+
+/// Longer than the timeouts of the common libraries.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The scenarios of a cluster.
+#[derive(Debug, Default)]
+pub(super) struct Plays {
+    /// Held while a scenario plays.
+    turn: tokio::sync::Mutex<()>,
+    pub(super) played: Mutex<Vec<PlayedScenario>>,
+}
+
+/// See [`EmbeddedCluster::play`].
+#[must_use = "a scenario plays when it is awaited"]
+pub struct Play<'a> {
+    cluster: &'a EmbeddedCluster,
+    scenario: Scenario,
+    topic: Option<String>,
+    seed: u64,
+    timeout: Duration,
+    hold: Option<Duration>,
+    program: Option<&'a dyn Program>,
+}
+
+/// What the clients have done since the journal started. See [`EmbeddedCluster::traffic`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientTraffic {
+    /// Whether any client has sent a request.
+    pub has_clients: bool,
+    /// The time since a client last wrote a record, was sent one, or committed. `None` if no client has.
+    pub idle_time: Option<Duration>,
+    /// The time since a client last wrote a record or was sent one. `None` if no client has.
+    pub time_without_records: Option<Duration>,
+    /// Whether any client has committed offsets or ended a transaction.
+    pub has_commits: bool,
+    /// Topic, partition and next offset of each client that fetches.
+    pub positions: Vec<(String, i32, i64)>,
+}
+
+impl EmbeddedCluster {
+    /// Starts the journal, in which the cluster records its faults and what its clients do. A [`report`](Self::report) needs it. Further
+    /// calls have no effect.
+    ///
+    /// [`play`](Self::play) starts it too. Call this before your clients start, so that the report also covers their first records.
+    pub fn start_journal(&self) {
+        if self.journal.start() {
+            self.registry.record_leaders_in(&self.journal);
+        }
+    }
+
+    /// Plays a scenario against the clients that work on `topic`, or with `None` on any topic. Keep them busy until it returns.
+    ///
+    /// It waits until a client is at work, aims at the brokers that this client needs, plays, heals, and waits until the client works
+    /// again. Then ask for the [`report`](Self::report). A scenario that met no traffic returns `Ok`, and the report does not pass.
+    ///
+    /// It fails with [`ClusterError::TimedOut`] if the client does not work again; the cluster is healed then too. Scenarios on one cluster
+    /// play one after the other. If the future is dropped, the brokers that it has killed stay down.
+    ///
+    /// ```no_run
+    /// # use milena_broker::{ClusterError, EmbeddedCluster, Scenario};
+    /// # async fn test(cluster: EmbeddedCluster) -> Result<(), ClusterError> {
+    /// cluster.play(Scenario::UnreplicatedLeaderDies, "invoices").await?;
+    /// cluster.report().await?.assert_clean();
+    /// # Ok(()) }
+    /// ```
+    pub fn play<'t>(&self, scenario: Scenario, topic: impl Into<Option<&'t str>>) -> Play<'_> {
+        self.start_journal();
+        let (topic, seed) = (topic.into().map(str::to_owned), rand::random::<u32>().into());
+        Play { cluster: self, scenario, topic, seed, timeout: CLIENT_TIMEOUT, hold: None, program: None }
+    }
+
+    /// Returns what the clients have done since the [journal started](Self::start_journal).
+    pub fn traffic(&self) -> ClientTraffic {
+        let (status, state) = (self.journal.status(), self.registry.cluster_state());
+        let record_at = status.work.iter().filter(|work| work.count > 0).map(|work| work.last_at).max();
+        let commit_at = status.commits.iter().map(|commit| commit.at).max();
+        let time_since = |at: u64| Duration::from_millis(status.now.saturating_sub(at));
+        let positions =
+            status.work.iter().filter(|work| work.role == ClientRole::Reader).filter_map(|work| {
+                Some((
+                    state.topic_by_id(work.partition.topic)?.0.clone(),
+                    work.partition.number,
+                    work.position,
+                ))
+            });
+        ClientTraffic {
+            has_clients: !status.clients.is_empty(),
+            idle_time: record_at.max(commit_at).map(time_since),
+            time_without_records: record_at.map(time_since),
+            has_commits: commit_at.is_some(),
+            positions: positions.collect(),
+        }
+    }
+}
+
+impl<'a> Play<'a> {
+    /// Sets the seed of the choices, such as the broker that dies. By default it is random; the report has it.
+    pub fn seed(mut self, seed: u64) -> Self {
+        self.seed = seed;
+        self
+    }
+
+    /// Sets how long it waits for a client to work, at the beginning and again after the fault. Default: 90 s.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout.min(MAX_TIMEOUT);
+        self
+    }
+
+    /// Sets the longest time of the fault. [`Scenario`] has the defaults.
+    pub fn hold(mut self, time: Duration) -> Self {
+        self.hold = Some(time.min(MAX_TIMEOUT));
+        self
+    }
+
+    /// Lets the scenario start a program, and kill it.
+    pub fn program(mut self, program: &'a dyn Program) -> Self {
+        self.program = Some(program);
+        self
+    }
+
+    async fn run(self) -> Result<PlayedScenario, ClusterError> {
+        let Self { cluster, scenario, topic, seed, timeout, hold, program } = self;
+        let _turn = cluster.plays.turn.lock().await;
+        tracing::info!(seed, "scenario {scenario} begins");
+        let (random, began_at) = (StdRng::seed_from_u64(seed), cluster.journal.now());
+        let mut stage = Stage {
+            cluster,
+            topic,
+            program,
+            timeout,
+            hold,
+            random,
+            began_at,
+            program_started_at: None,
+            down: Vec::new(),
+        };
+        if scenario != Scenario::DeadBootstrapHost {
+            stage.start_program();
+        }
+        let ended = match scenario {
+            Scenario::DeadHost => stage.dead_host().await,
+            Scenario::DeadBootstrapHost => stage.dead_bootstrap_host().await,
+            Scenario::UnreplicatedLeaderDies => stage.unreplicated_leader_dies().await,
+            Scenario::LostAcknowledgements => stage.lost_acknowledgements().await,
+            Scenario::RollingRestart => stage.rolling_restart().await,
+            Scenario::StaleMetadata => stage.stale_metadata().await,
+            Scenario::CoordinatorDies => stage.coordinator_dies().await,
+            Scenario::Rebalance => stage.rebalance().await,
+            Scenario::ClientCrashes => stage.client_crashes().await,
+            Scenario::Outage => stage.outage().await,
+        };
+        let restored = stage.restore().await;
+        let mut played = PlayedScenario {
+            scenario,
+            seed,
+            from_ms: began_at,
+            to_ms: stage.now(),
+            program_started_ms: stage.program_started_at,
+            not_tested: None,
+            stuck: None,
+        };
+        let mut error = None;
+        match ended.and(restored.map_err(Halt::Failed)) {
+            Ok(()) => {}
+            Err(Halt::NotTested(reason)) => played.not_tested = Some(reason),
+            Err(Halt::Stuck(client)) => {
+                let what = format!(
+                    "{client} to work again after {scenario}: it has neither resumed its work nor closed its connections"
+                );
+                error = Some(ClusterError::TimedOut { what, waited: timeout });
+                played.stuck = Some((client, to_millis(timeout)));
+            }
+            Err(Halt::Failed(cause)) => {
+                played.not_tested = Some(format!("the cluster failed: {cause}"));
+                error = Some(cause);
+            }
+        }
+        tracing::info!("scenario {scenario} ends");
+        cluster.plays.played.lock().push(played.clone());
+        error.map_or(Ok(played), Err)
+    }
+}
+
+impl<'a> IntoFuture for Play<'a> {
+    type Output = Result<PlayedScenario, ClusterError>;
+    type IntoFuture = std::pin::Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.cluster.runtime.run(self.run()))
+    }
+}
+
+impl fmt::Debug for Play<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Play")
+            .field("scenario", &self.scenario)
+            .field("seed", &self.seed)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,275 @@
+//! [`Stage`]: the steps that all scenarios share: wait for a client, choose a broker, wait until the client works again.
+
+use std::time::Duration;
+
+use milena_collections::SortedSet;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use tokio::time::{Instant, sleep};
+
+use super::catalog::Program;
+use crate::cluster::{ClusterError, EmbeddedCluster};
+use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How long a client that works gets to show what a scenario needs. Most libraries commit every 5 s.
+const NEED_TIMEOUT: Duration = Duration::from_secs(12);
+/// A client works steadily after this number of successes, spread over [`STEADY_MS`]. They show its usual pauses.
+const STEADY_COUNT: u64 = 5;
+const STEADY_MS: Millis = 1_000;
+/// A partition is in use if the client's last success there is at most this much older than its last success anywhere.
+const RECENT_MS: Millis = 1_000;
+/// The tasks of a broker that was just killed can still record a request.
+const KILL_MARGIN_MS: Millis = 50;
+
+/// Why a scenario ends early.
+#[derive(Debug)]
+pub(super) enum Halt {
+    NotTested(String),
+    /// The client did not work again.
+    Stuck(ClientName),
+    Failed(ClusterError),
+}
+
+impl From<ClusterError> for Halt {
+    fn from(error: ClusterError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+pub(super) fn not_tested<T>(reason: impl Into<String>) -> Result<T, Halt> {
+    Err(Halt::NotTested(reason.into()))
+}
+
+/// One run of a scenario.
+pub(super) struct Stage<'a> {
+    pub(super) cluster: &'a EmbeddedCluster,
+    /// `None` for all topics.
+    pub(super) topic: Option<String>,
+    pub(super) program: Option<&'a dyn Program>,
+    pub(super) timeout: Duration,
+    pub(super) hold: Option<Duration>,
+    pub(super) random: StdRng,
+    pub(super) began_at: Millis,
+    pub(super) program_started_at: Option<Millis>,
+    /// The brokers that the scenario has killed or stopped.
+    pub(super) down: Vec<i32>,
+}
+
+impl Stage<'_> {
+    pub(super) fn now(&self) -> Millis {
+        self.cluster.journal.now()
+    }
+
+    pub(super) fn start_program(&mut self) {
+        self.program_started_at = Some(self.now());
+        if let Some(program) = self.program {
+            program.start();
+        }
+    }
+
+    /// What the clients are doing on the scenario's topic.
+    pub(super) fn status(&self) -> JournalStatus {
+        let mut status = self.cluster.journal.status();
+        let state = self.cluster.registry.cluster_state();
+        let wanted = self.topic.as_ref().map(|name| state.topics.get(name).map(|topic| topic.id));
+        status.work.retain(|work| wanted.is_none_or(|id| id == Some(work.partition.topic)));
+        status
+    }
+
+    pub(super) fn topic_of(&self, work: &Work) -> String {
+        let state = self.cluster.registry.cluster_state();
+        state.topic_by_id(work.partition.topic).map(|(name, _)| name.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn describe_topic(&self) -> &str {
+        self.topic.as_deref().unwrap_or("a topic")
+    }
+
+    pub(super) fn is_program_done(&self) -> bool {
+        self.program.is_some_and(Program::is_done)
+    }
+
+    /// Waits until `condition` is true, and returns whether it is. Gives up after `limit`, or when the program is done.
+    pub(super) async fn until(&self, limit: Duration, condition: impl Fn(&JournalStatus) -> bool) -> bool {
+        let until = Instant::now() + limit;
+        loop {
+            let is_over = Instant::now() >= until || self.is_program_done();
+            let is_true = condition(&self.status());
+            if is_true || is_over {
+                return is_true;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until a client works steadily in a way that `is_needed`, and returns the work that is going on. `lack` completes "no client".
+    pub(super) async fn wait_for_work(
+        &self,
+        lack: &str,
+        is_needed: impl Fn(&Work) -> bool,
+    ) -> Result<Vec<Work>, Halt> {
+        let is_new = |work: &&Work| work.count > 0 && work.last_at >= self.began_at;
+        if !self.until(self.timeout, |status| status.work.iter().any(|work| is_new(&work))).await {
+            return not_tested(format!("no client wrote to or read from {}", self.describe_topic()));
+        }
+        let is_steady = |status: &JournalStatus| {
+            let needed = || status.work.iter().filter(is_new).filter(|work| is_needed(work));
+            needed().map(|work| work.count).sum::<u64>() >= STEADY_COUNT
+                && needed().any(|work| work.first_at + STEADY_MS <= status.now)
+        };
+        self.until(NEED_TIMEOUT.min(self.timeout), is_steady).await;
+        let work = self.recent_work();
+        if !work.iter().filter(is_new).any(is_needed) {
+            return not_tested(format!("no client {lack} {}", self.describe_topic()));
+        }
+        if self.is_program_done() {
+            return not_tested("the program's work was over before the fault");
+        }
+        Ok(work)
+    }
+
+    /// The partitions that each role has used lately.
+    pub(super) fn recent_work(&self) -> Vec<Work> {
+        let mut work = self.status().work;
+        work.retain(|work| work.count > 0 && work.last_at >= self.began_at);
+        let last =
+            |role| work.iter().filter(|work| work.role == role).map(|work| work.last_at).max().unwrap_or(0);
+        work.iter().filter(|work| work.last_at + RECENT_MS >= last(work.role)).copied().collect()
+    }
+
+    /// Waits until `condition` is true for what is not about one topic, such as a commit.
+    pub(super) async fn wait_for_need(&self, condition: impl Fn(&JournalStatus) -> bool) -> bool {
+        self.until(NEED_TIMEOUT.min(self.timeout), condition).await
+    }
+
+    pub(super) fn choose<T: Clone + Ord>(&mut self, options: impl IntoIterator<Item = T>) -> Option<T> {
+        let options: Vec<T> = options.into_iter().collect::<SortedSet<T>>().into_iter().collect();
+        options.choose(&mut self.random).cloned()
+    }
+
+    /// Chooses the leader of one of these partitions that another replica can replace, and returns it with all of its work.
+    pub(super) fn choose_leader(&mut self, work: &[Work]) -> Result<(i32, Vec<Work>), Halt> {
+        let state = self.cluster.registry.cluster_state();
+        let partition_of =
+            |work: &Work| state.topic_by_id(work.partition.topic)?.1.partition(work.partition.number);
+        let leader_of = |work: &Work| {
+            partition_of(work).filter(|partition| partition.isr.len() > 1).map(|partition| partition.leader)
+        };
+        // A writer has more to lose than a reader.
+        let of_writers: Vec<_> =
+            work.iter().filter(|work| work.role == ClientRole::Writer).filter_map(leader_of).collect();
+        let leader = self.choose(of_writers).or_else(|| self.choose(work.iter().filter_map(leader_of)));
+        let Some(leader) = leader else {
+            return not_tested("the partitions in use have no second in-sync replica");
+        };
+        Ok((leader, work.iter().filter(|work| leader_of(work) == Some(leader)).copied().collect()))
+    }
+
+    /// Returns the time after which a success is not from this broker.
+    pub(super) fn kill(&mut self, id: i32) -> Result<Millis, Halt> {
+        self.cluster.kill(id)?;
+        self.down.push(id);
+        Ok(self.now() + KILL_MARGIN_MS)
+    }
+
+    /// Like [`kill`](Self::kill), with a controlled shutdown.
+    pub(super) async fn stop(&mut self, id: i32) -> Result<Millis, Halt> {
+        self.down.push(id);
+        self.cluster.stop(id).await?;
+        Ok(self.now())
+    }
+
+    /// Waits until the controller has given the partitions of a dead broker to others.
+    pub(super) async fn wait_for_failover(&self, id: i32) -> Result<(), ClusterError> {
+        let is_replaced = |cluster: &EmbeddedCluster| {
+            cluster.up_to_date_controller().is_some()
+                && cluster
+                    .registry
+                    .cluster_state()
+                    .topics
+                    .values()
+                    .flat_map(|topic| &topic.partitions)
+                    .all(|known| known.leader != id)
+        };
+        self.cluster.wait(&format!("new leaders in place of broker {id}"), is_replaced).await
+    }
+
+    /// Starts the brokers that the scenario has taken away, and waits until they are in sync.
+    pub(super) async fn restore(&mut self) -> Result<(), ClusterError> {
+        let down = std::mem::take(&mut self.down);
+        for id in &down {
+            match self.cluster.restart(*id).await {
+                Ok(()) | Err(ClusterError::StillRunning(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let is_in_sync = |cluster: &EmbeddedCluster| {
+            let state = cluster.registry.cluster_state();
+            let mut partitions = state.topics.values().flat_map(|topic| &topic.partitions);
+            partitions
+                .all(|known| down.iter().all(|id| !known.replicas.contains(id) || known.isr.contains(id)))
+        };
+        self.cluster.wait(&format!("brokers {down:?} to be in sync again"), is_in_sync).await
+    }
+
+    /// Keeps a fault until the clients of `touched` use these partitions again, or for the scenario's longest time.
+    pub(super) async fn hold_until_recovered(
+        &self,
+        default: Duration,
+        touched: &[Work],
+        since: Millis,
+    ) -> bool {
+        self.until(self.hold.unwrap_or(default), |status| find_idle(status, touched, since, None).is_none())
+            .await
+    }
+
+    /// Heals the cluster, and waits until the clients of `touched` work again: on these partitions after `since`, or on any from now on.
+    pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), Halt> {
+        self.restore().await?;
+        let healed_at = Some(self.now());
+        if !self.until(self.timeout, |status| find_idle(status, touched, since, healed_at).is_none()).await
+            && !self.is_program_done()
+        {
+            let status = self.status();
+            if let Some(client) = find_idle(&status, touched, since, healed_at)
+                .and_then(|work| status.clients.get(work.client.0))
+            {
+                return Err(Halt::Stuck(client.name.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the scenario as not tested unless one of these partitions was used after `since`.
+    pub(super) fn expect_use(&self, touched: &[Work], since: Millis) -> Result<(), Halt> {
+        let is_touched = |work: &Work| touched.iter().any(|before| before.partition == work.partition);
+        if self.status().work.iter().any(|work| work.last_at > since && is_touched(work)) {
+            return Ok(());
+        }
+        not_tested("no client used the partitions of the fault after it had begun")
+    }
+}
+
+/// Returns work that its client has not taken up again. See [`Stage::finish`].
+fn find_idle<'a>(
+    status: &JournalStatus,
+    touched: &'a [Work],
+    since: Millis,
+    healed_at: Option<Millis>,
+) -> Option<&'a Work> {
+    touched.iter().find(|before| {
+        let Some(client) = status.clients.get(before.client.0) else { return false };
+        let has_resumed = |work: &Work| {
+            let is_touched =
+                || touched.iter().any(|other| (other.partition, other.role) == (work.partition, work.role));
+            // A program can replace a client with one of another name.
+            (work.client == before.client || !client.is_connected)
+                && work.role == before.role
+                && (healed_at.is_some_and(|at| work.last_at > at) || (work.last_at > since && is_touched()))
+        };
+        // A client that gives up on a silent broker can be without a connection for a while. So its end counts only after the fault.
+        !(status.work.iter().any(has_resumed)
+            || (client.has_ended && healed_at.is_some_and(|at| status.now > at + STEADY_MS)))
+    })
+}

@@ -1,0 +1,190 @@
+//! Waits for tests: for records, and for a group. The error of a wait says what was there instead.
+
+use std::future::IntoFuture;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::groups::{GroupStatus, RETRY_INTERVAL};
+use super::records::StoredRecord;
+use super::{ClusterError, EmbeddedCluster, MAX_NAMED_PARTITIONS, WAIT_TIMEOUT};
+use crate::tasks::{BoxFuture, MAX_TIMEOUT};
+
+/// The first look at the cluster has at least this time, so that a short timeout still tells what is there.
+const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// See [`EmbeddedCluster::wait_for_records`].
+#[derive(Debug)]
+#[must_use = "a wait does nothing until it is awaited"]
+pub struct RecordsWait<'a> {
+    cluster: &'a EmbeddedCluster,
+    topic: String,
+    count: usize,
+    timeout: Duration,
+}
+
+/// See [`EmbeddedCluster::wait_for_group`].
+#[derive(Debug)]
+#[must_use = "a wait does nothing until it is awaited"]
+pub struct GroupWait<'a> {
+    cluster: &'a EmbeddedCluster,
+    group: String,
+    members: Option<usize>,
+    is_caught_up: bool,
+    timeout: Duration,
+}
+
+impl EmbeddedCluster {
+    /// Waits until a topic has at least `count` [committed records](Self::committed_records), and returns all of them. The topic need not
+    /// exist yet.
+    ///
+    /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with [`ClusterError::UnreadableLog`].
+    pub fn wait_for_records(&self, topic: &str, count: usize) -> RecordsWait<'_> {
+        RecordsWait { cluster: self, topic: topic.to_owned(), count, timeout: WAIT_TIMEOUT }
+    }
+
+    /// Waits until a group is stable and has a member, or else for the conditions that you add.
+    ///
+    /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with [`ClusterError::UnreadableLog`].
+    pub fn wait_for_group(&self, group: &str) -> GroupWait<'_> {
+        GroupWait {
+            cluster: self,
+            group: group.to_owned(),
+            members: None,
+            is_caught_up: false,
+            timeout: WAIT_TIMEOUT,
+        }
+    }
+
+    /// Calls `look` until it returns a value, and not a description of what is there instead.
+    async fn poll<'a, T>(
+        &self,
+        what: String,
+        timeout: Duration,
+        look: impl Fn() -> BoxFuture<'a, Result<Result<T, String>, ClusterError>>,
+    ) -> Result<T, ClusterError> {
+        let polling = async {
+            let started_at = Instant::now();
+            let until = started_at + timeout.min(MAX_TIMEOUT);
+            let mut instead = "a leader or the coordinator is missing".to_owned();
+            loop {
+                let looked_at = Instant::now();
+                match timeout_at(until.max(started_at + FIRST_LOOK_TIMEOUT), look()).await {
+                    Ok(Ok(Ok(value))) => return Ok(value),
+                    Ok(Ok(Err(found))) => instead = found,
+                    Ok(Err(ClusterError::UnknownTopic(_))) => {
+                        "the topic does not exist".clone_into(&mut instead)
+                    }
+                    Ok(Err(ClusterError::TimedOut { what, .. })) => instead = format!("missing: {what}"),
+                    Ok(Err(error)) => return Err(error),
+                    Err(_) => {}
+                }
+                if Instant::now() >= until {
+                    return Err(ClusterError::TimedOut {
+                        what: format!("{what}: {instead}"),
+                        waited: timeout,
+                    });
+                }
+                // Reading a large topic must leave the CPU to the code under test.
+                sleep(RETRY_INTERVAL.max(looked_at.elapsed() * 2).min(FIRST_LOOK_TIMEOUT)).await;
+            }
+        };
+        self.runtime.run(polling).await
+    }
+}
+
+impl RecordsWait<'_> {
+    /// Sets the longest time of the wait.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    async fn look(&self) -> Result<Result<Vec<StoredRecord>, String>, ClusterError> {
+        let records = self.cluster.committed_records(&self.topic).await?;
+        if records.len() >= self.count {
+            return Ok(Ok(records));
+        }
+        let mut found = format!("it has {}", records.len());
+
+        if self.cluster.has_uncommitted_records(&self.topic) {
+            found += ", and more in open or aborted transactions";
+        }
+        Ok(Err(found))
+    }
+}
+
+impl<'a> IntoFuture for RecordsWait<'a> {
+    type Output = Result<Vec<StoredRecord>, ClusterError>;
+    type IntoFuture = std::pin::Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let what = format!("{} committed records in {}", self.count, self.topic);
+            self.cluster.poll(what, self.timeout, || Box::pin(self.look())).await
+        })
+    }
+}
+
+impl GroupWait<'_> {
+    /// Waits until the group has committed all records of its topics. It needs no members for that.
+    pub fn caught_up(mut self) -> Self {
+        self.is_caught_up = true;
+        self
+    }
+
+    /// Waits until the group has exactly this number of members, and no rebalance is in progress.
+    pub fn members(mut self, count: usize) -> Self {
+        self.members = Some(count);
+        self
+    }
+
+    /// Sets the longest time of the wait.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    async fn look(&self) -> Result<Result<GroupStatus, String>, ClusterError> {
+        let group = self.cluster.group(&self.group).await?;
+        let is_stable = group.state == "Stable";
+        let has_members = match self.members {
+            Some(count) => group.members.len() == count && (is_stable || count == 0),
+            None => is_stable || self.is_caught_up,
+        };
+        if has_members && (!self.is_caught_up || group.is_caught_up()) {
+            return Ok(Ok(group));
+        }
+        if group.state == "Dead" {
+            return Ok(Err("the group does not exist".to_owned()));
+        }
+        let members: Vec<&str> = group.members.iter().map(|member| member.client_id.as_str()).collect();
+        let mut found = vec![format!("it is {} with the members {members:?}", group.state)];
+        let behind = group.offsets.iter().filter(|offset| self.is_caught_up && !offset.is_caught_up);
+        found.extend(behind.take(MAX_NAMED_PARTITIONS).map(|offset| {
+            let committed =
+                offset.committed.map_or_else(|| "no commit".to_owned(), |at| format!("committed {at}"));
+            format!("{}-{}: {committed}, end {}", offset.topic, offset.partition, offset.end)
+        }));
+        Ok(Err(found.join("; ")))
+    }
+}
+
+impl<'a> IntoFuture for GroupWait<'a> {
+    type Output = Result<GroupStatus, ClusterError>;
+    type IntoFuture = std::pin::Pin<Box<dyn Future<Output = Self::Output> + Send + 'a>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let goal = match (self.members, self.is_caught_up) {
+                (Some(count), true) => format!("to have {count} members and to catch up"),
+                (Some(count), false) => format!("to have {count} members"),
+                (None, true) => "to catch up".to_owned(),
+                (None, false) => "to be stable".to_owned(),
+            };
+            self.cluster
+                .poll(format!("group {} {goal}", self.group), self.timeout, || Box::pin(self.look()))
+                .await
+        })
+    }
+}

@@ -1,0 +1,245 @@
+//! What the journal records. Only data: the report derives its findings from it.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use milena_protocol::{ErrorCode, Uuid};
+use serde::{Deserialize, Serialize};
+
+/// Milliseconds since the journal started.
+pub(crate) type Millis = u64;
+
+/// A client as the brokers see it: all connections with the same client.id and library.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ClientName {
+    /// Its client.id.
+    pub id: String,
+    /// The name of its library (KIP-511). Empty if the client has not sent it.
+    pub library: String,
+    /// The version of its library. Empty if the client has not sent it.
+    pub version: String,
+}
+
+impl fmt::Display for ClientName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.id.is_empty() { "a client without a client.id" } else { &self.id })?;
+        if self.library.is_empty() { Ok(()) } else { write!(f, " ({} {})", self.library, self.version) }
+    }
+}
+
+/// A client's position in the journal's list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct ClientIndex(pub(crate) usize);
+
+/// A partition. The topic's id keeps a deleted topic apart from a new one with its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct JournalPartition {
+    pub(crate) topic: Uuid,
+    pub(crate) number: i32,
+}
+
+/// A request of a client, or its part for one partition.
+#[derive(Debug, Clone)]
+pub(crate) struct JournalEvent {
+    pub(crate) at: Millis,
+    /// `None` for the records of [`EmbeddedCluster::produce`](crate::EmbeddedCluster::produce).
+    pub(crate) client: Option<ClientIndex>,
+    pub(crate) broker: i32,
+    pub(crate) deed: Deed,
+}
+
+/// What a client has done.
+#[derive(Debug, Clone)]
+pub(crate) enum Deed {
+    Append(SeenAppend),
+    /// The broker has not appended a batch.
+    Refusal {
+        partition: JournalPartition,
+        records: u64,
+        acks: i16,
+        code: ErrorCode,
+    },
+    Fetch(SeenFetch),
+    Commit(SeenCommit),
+    /// The client has asked for committed offsets, or its position was out of range. Its next position is not the result of a seek.
+    PositionLookup,
+    EndTransaction {
+        producer_id: i64,
+    },
+}
+
+/// A batch that a leader has appended.
+#[derive(Debug, Clone)]
+pub(crate) struct SeenAppend {
+    pub(crate) partition: JournalPartition,
+    pub(crate) offsets: RangeInclusive<i64>,
+    /// The epochs in which this broker has led without a break. A batch with another epoch at these offsets is another batch.
+    pub(crate) epochs: RangeInclusive<i32>,
+    pub(crate) acks: i16,
+    /// Negative without idempotence.
+    pub(crate) producer_id: i64,
+    pub(crate) is_transactional: bool,
+    /// The broker had the batch already, and has appended nothing.
+    pub(crate) is_duplicate: bool,
+    /// The timestamp of the first record.
+    pub(crate) created_at_unix_ms: i64,
+    /// Whether a response without an error was written to a connection that the client had not closed.
+    pub(crate) is_acknowledged: bool,
+}
+
+impl SeenAppend {
+    pub(crate) fn records(&self) -> u64 {
+        self.offsets.end().abs_diff(*self.offsets.start()) + 1
+    }
+}
+
+/// The offsets `from..to` were sent to a client. Without records, only a change of its position is recorded.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SeenFetch {
+    pub(crate) partition: JournalPartition,
+    pub(crate) from: i64,
+    pub(crate) to: i64,
+    pub(crate) reads_committed: bool,
+}
+
+/// An offset that the coordinator has accepted.
+#[derive(Debug, Clone)]
+pub(crate) struct SeenCommit {
+    pub(crate) group: Arc<str>,
+    pub(crate) partition: JournalPartition,
+    pub(crate) offset: i64,
+    /// False for a tool that resets offsets, and for a consumer that assigns its partitions itself.
+    pub(crate) is_by_member: bool,
+}
+
+/// A member of a group.
+#[derive(Debug, Clone)]
+pub(crate) struct SeenMember {
+    pub(crate) group: String,
+    pub(crate) client: ClientIndex,
+    pub(crate) seen_at: Millis,
+    /// `None` if it joined before the journal started.
+    pub(crate) session_timeout_ms: Option<u64>,
+    /// False if it has left, is static, or was removed by the cluster for a test.
+    pub(crate) must_leave: bool,
+    /// Whether the client has closed the connection of the member's last request.
+    pub(crate) has_hung_up: bool,
+}
+
+/// A decision of the controller.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SeenLeader {
+    pub(crate) at: Millis,
+    pub(crate) partition: JournalPartition,
+    pub(crate) leader: i32,
+    pub(crate) is_internal: bool,
+}
+
+/// Whom a fault keeps from working. The time of such a fault is not the client's stall.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Hindrance {
+    /// A careful client could go on.
+    Nothing,
+    /// The requests to these brokers.
+    Brokers(Vec<i32>),
+    AllBrokers,
+    /// All clients: their program is killed, and has not connected again yet.
+    Crash,
+    /// The clients with this client.id.
+    Client(String),
+}
+
+impl Hindrance {
+    pub(crate) fn brokers(&self) -> &[i32] {
+        if let Self::Brokers(ids) = self { ids } else { &[] }
+    }
+}
+
+/// A fault, including a broker that is down or paused.
+#[derive(Debug, Clone)]
+pub(crate) struct SeenFault {
+    pub(crate) what: String,
+    pub(crate) hindrance: Hindrance,
+    pub(crate) from: Millis,
+    pub(crate) to: Option<Millis>,
+}
+
+/// A client, and whether it is still there.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SeenClient {
+    pub(crate) name: ClientName,
+    pub(crate) first_request_at: Millis,
+    /// The first request on its newest connection.
+    pub(crate) connected_at: Millis,
+    pub(crate) is_connected: bool,
+    /// It has no connection, and has closed the last one itself.
+    pub(crate) has_ended: bool,
+    /// The broker that it has asked for metadata last.
+    pub(crate) metadata_broker: Option<i32>,
+}
+
+/// A copy of the journal.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JournalCopy {
+    pub(crate) now: Millis,
+    pub(crate) started_at_unix_ms: i64,
+    /// The number of entries that did not fit.
+    pub(crate) dropped: u64,
+    /// Indexed by [`ClientIndex`].
+    pub(crate) clients: Vec<SeenClient>,
+    /// Sorted by time, like the leaders.
+    pub(crate) events: Vec<JournalEvent>,
+    pub(crate) leaders: Vec<SeenLeader>,
+    pub(crate) members: Vec<SeenMember>,
+    pub(crate) faults: Vec<SeenFault>,
+}
+
+/// What a client does with a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum ClientRole {
+    Writer,
+    Reader,
+}
+
+/// The sum of a client's appends to a partition, or of its fetches.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Work {
+    pub(crate) client: ClientIndex,
+    pub(crate) role: ClientRole,
+    pub(crate) partition: JournalPartition,
+    /// The number of appends, or of responses with records.
+    pub(crate) count: u64,
+    pub(crate) first_at: Millis,
+    pub(crate) last_at: Millis,
+    pub(crate) broker: i32,
+    /// A writer's acks.
+    pub(crate) acks: i16,
+    /// A reader's next offset.
+    pub(crate) position: i64,
+}
+
+/// A group or a transactional id.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Coordinated {
+    Group(Arc<str>),
+    Transaction(String),
+}
+
+/// The last successful commit of a group, or end of a transaction.
+#[derive(Debug, Clone)]
+pub(crate) struct LastCommit {
+    pub(crate) of: Coordinated,
+    pub(crate) client: ClientIndex,
+    pub(crate) broker: i32,
+    pub(crate) at: Millis,
+}
+
+/// What the clients are doing, without the history.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JournalStatus {
+    pub(crate) now: Millis,
+    pub(crate) clients: Vec<SeenClient>,
+    pub(crate) work: Vec<Work>,
+    pub(crate) commits: Vec<LastCommit>,
+}

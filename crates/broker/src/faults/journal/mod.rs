@@ -1,0 +1,403 @@
+//! [`Journal`]: what a cluster did and saw, for scenarios and reports.
+//!
+//! It is off until a test starts it; a request then costs one atomic load. It has one entry for each batch, fetch or commit, never for a
+//! record. All its lists have a limit, and it counts what it drops. Handlers write to it through a [`Witness`].
+
+mod events;
+mod trace;
+
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use milena_collections::SortedMap;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::tasks::Clock;
+
+pub use self::events::ClientName;
+pub(crate) use self::events::{
+    ClientIndex, ClientRole, Coordinated, Deed, Hindrance, JournalCopy, JournalEvent, JournalPartition,
+    JournalStatus, LastCommit, Millis, SeenAppend, SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader,
+    SeenMember, Work,
+};
+pub(crate) use self::trace::{ConnectionTrace, Receipt};
+
+/// About 80 MB.
+const MAX_EVENTS: usize = 500_000;
+/// The limit of each other list.
+const MAX_ENTRIES: usize = 50_000;
+const MAX_CLIENTS: usize = 1_000;
+/// Clients choose the names, which can have 32 KB.
+const MAX_NAME_CHARS: usize = 255;
+
+/// Identifies a fault in the journal.
+pub(crate) type FaultNumber = u64;
+
+/// The journal of a cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    /// With the time of day.
+    started: OnceLock<(Instant, i64)>,
+    state: Mutex<JournalState>,
+}
+
+#[derive(Debug, Default)]
+struct JournalState {
+    dropped: u64,
+    events: VecDeque<(JournalEvent, Option<Arc<Receipt>>)>,
+    leaders: Vec<SeenLeader>,
+    clients: Vec<(SeenClient, Vec<Arc<ConnectionTrace>>)>,
+    /// By group and member id, with the connection of the last request.
+    members: SortedMap<(String, String), (SeenMember, Arc<ConnectionTrace>)>,
+    work: SortedMap<(ClientIndex, ClientRole, JournalPartition), Work>,
+    commits: SortedMap<Coordinated, LastCommit>,
+    last_fault: FaultNumber,
+    /// Also kept while the journal is off, for the log.
+    active_faults: SortedMap<FaultNumber, SeenFault>,
+    ended_faults: Vec<SeenFault>,
+}
+
+impl Journal {
+    /// Returns false if it was on already.
+    pub(crate) fn start(&self) -> bool {
+        self.started.set((Instant::now(), Clock::default().now_ms())).is_ok()
+    }
+
+    pub(crate) fn is_on(&self) -> bool {
+        self.started.get().is_some()
+    }
+
+    pub(crate) fn now(&self) -> Millis {
+        self.started.get().map_or(0, |(at, _)| to_millis(at.elapsed()))
+    }
+
+    /// Records a fault, and writes it to the log.
+    pub(crate) fn begin_fault(&self, what: String, hindrance: Hindrance) -> FaultNumber {
+        tracing::info!("a fault begins: {what}");
+        let state = &mut *self.state.lock();
+        state.last_fault += 1;
+        state
+            .active_faults
+            .insert(state.last_fault, SeenFault { what, hindrance, from: self.now(), to: None });
+        state.last_fault
+    }
+
+    /// Ends the active faults that match.
+    pub(crate) fn end_faults(&self, matches: impl Fn(FaultNumber, &SeenFault) -> bool) {
+        let mut ended = Vec::new();
+        let mut state = self.state.lock();
+        for (_, fault) in state.active_faults.extract(|number, fault| matches(*number, fault)) {
+            ended.push(SeenFault { to: Some(self.now()), ..fault });
+        }
+        if self.is_on() && state.has_room(|state| state.ended_faults.len()) {
+            state.ended_faults.extend(ended.iter().cloned());
+        }
+        drop(state);
+        for fault in ended {
+            tracing::info!("a fault ends: {}", fault.what);
+        }
+    }
+
+    pub(crate) fn record_leader(&self, partition: JournalPartition, leader: i32, is_internal: bool) {
+        let mut state = self.state.lock();
+        if state.has_room(|state| state.leaders.len()) {
+            state.leaders.push(SeenLeader { at: self.now(), partition, leader, is_internal });
+        }
+    }
+
+    /// Records an append of the cluster itself.
+    pub(crate) fn record_own_append(&self, broker: i32, append: SeenAppend) {
+        if self.is_on() {
+            let mut state = self.state.lock();
+            state.push(
+                JournalEvent { at: self.now(), client: None, broker, deed: Deed::Append(append) },
+                None,
+            );
+        }
+    }
+
+    /// The members of matching clients were ended on purpose, and need not leave.
+    pub(crate) fn excuse_members(&self, matches: impl Fn(&ClientName) -> bool) {
+        let JournalState { members, clients, .. } = &mut *self.state.lock();
+        for (member, _) in members.values_mut() {
+            member.must_leave &=
+                !clients.get(member.client.0).is_some_and(|(client, _)| matches(&client.name));
+        }
+    }
+
+    /// Returns the witness for a client's request; `None` if the journal is off.
+    pub(crate) fn witness(
+        self: &Arc<Self>,
+        broker: i32,
+        connection: &Arc<ConnectionTrace>,
+        name: impl FnOnce() -> ClientName,
+    ) -> Option<Witness> {
+        self.started.get()?;
+        let client = (*connection.client.get_or_init(|| self.connect(name(), connection)))?;
+        Some(Witness { journal: Arc::clone(self), connection: Arc::clone(connection), client, broker })
+    }
+
+    fn connect(&self, mut name: ClientName, connection: &Arc<ConnectionTrace>) -> Option<ClientIndex> {
+        name.id = shorten(&name.id);
+        let (now, state) = (self.now(), &mut *self.state.lock());
+        // Some libraries send their name only on their first connection.
+        let is_same = |known: &ClientName| *known == name || (known.id == name.id && name.library.is_empty());
+        let index = state.clients.iter().position(|(client, _)| is_same(&client.name));
+        if index.is_none() {
+            if state.clients.len() >= MAX_CLIENTS {
+                state.dropped += 1;
+                return None;
+            }
+            state
+                .clients
+                .push((SeenClient { name, first_request_at: now, ..Default::default() }, Vec::new()));
+        }
+        let index = index.unwrap_or(state.clients.len() - 1);
+        let (client, connections) = state.clients.get_mut(index)?;
+        client.connected_at = now;
+        connections.retain(|connection| connection.end.get().is_none());
+        connections.push(Arc::clone(connection));
+        Some(ClientIndex(index))
+    }
+
+    pub(crate) fn status(&self) -> JournalStatus {
+        let state = self.state.lock();
+        JournalStatus {
+            now: self.now(),
+            clients: state.clients(),
+            work: state.work.values().copied().collect(),
+            commits: state.commits.values().cloned().collect(),
+        }
+    }
+
+    /// `None` if the journal is off.
+    pub(crate) fn copy(&self) -> Option<JournalCopy> {
+        let (_, started_at_unix_ms) = *self.started.get()?;
+        let state = self.state.lock();
+        let events = state.events.iter().map(|(event, receipt)| {
+            let mut event = event.clone();
+            if let (Deed::Append(append), Some(receipt)) = (&mut event.deed, receipt) {
+                append.is_acknowledged = receipt.is_acknowledged();
+            }
+            event
+        });
+        let members = state.members.values().map(|(member, connection)| SeenMember {
+            has_hung_up: connection.is_closed_by_client(),
+            ..member.clone()
+        });
+        let mut faults: Vec<_> =
+            state.ended_faults.iter().chain(state.active_faults.values()).cloned().collect();
+        faults.sort_by_key(|fault| fault.from);
+        Some(JournalCopy {
+            now: self.now(),
+            started_at_unix_ms,
+            dropped: state.dropped,
+            clients: state.clients(),
+            events: events.collect(),
+            leaders: state.leaders.clone(),
+            members: members.collect(),
+            faults,
+        })
+    }
+}
+
+impl JournalState {
+    /// Whether a list can take another entry. If not, the entry counts as dropped.
+    fn has_room(&mut self, len: impl FnOnce(&Self) -> usize) -> bool {
+        let has_room = len(self) < MAX_ENTRIES;
+        self.dropped += u64::from(!has_room);
+        has_room
+    }
+
+    fn push(&mut self, event: JournalEvent, receipt: Option<Arc<Receipt>>) {
+        if self.events.len() >= MAX_EVENTS {
+            self.events.pop_front();
+            self.dropped += 1;
+        }
+        self.events.push_back((event, receipt));
+    }
+
+    fn clients(&self) -> Vec<SeenClient> {
+        let clients = self.clients.iter().map(|(client, connections)| {
+            let ends = || connections.iter().map(|connection| connection.end.get());
+            let is_connected = ends().any(|end| end.is_none());
+            let is_last_by_client = ends().flatten().max().is_some_and(|(_, is_by_client)| *is_by_client);
+            SeenClient { is_connected, has_ended: !is_connected && is_last_by_client, ..client.clone() }
+        });
+        clients.collect()
+    }
+}
+
+/// Writes the deeds of one request to the journal.
+#[derive(Debug, Clone)]
+pub(crate) struct Witness {
+    journal: Arc<Journal>,
+    connection: Arc<ConnectionTrace>,
+    client: ClientIndex,
+    broker: i32,
+}
+
+impl Witness {
+    pub(crate) fn record(&self, deed: Deed) {
+        self.push(&mut self.journal.state.lock(), deed, None);
+    }
+
+    /// The time is read under the lock, so that the events are sorted.
+    fn push(&self, state: &mut JournalState, deed: Deed, receipt: Option<Arc<Receipt>>) {
+        let at = self.journal.now();
+        state.push(JournalEvent { at, client: Some(self.client), broker: self.broker, deed }, receipt);
+    }
+
+    fn work<'a>(
+        &self,
+        state: &'a mut JournalState,
+        role: ClientRole,
+        partition: JournalPartition,
+    ) -> Option<&'a mut Work> {
+        let Self { client, broker, .. } = *self;
+        let key = (client, role, partition);
+        if !state.work.contains_key(&key) && !state.has_room(|state| state.work.len()) {
+            return None;
+        }
+        let new = Work {
+            client,
+            role,
+            partition,
+            count: 0,
+            first_at: 0,
+            last_at: 0,
+            broker,
+            acks: 0,
+            position: -1,
+        };
+        Some(state.work.entry(key).or_insert(new))
+    }
+
+    fn count(&self, work: &mut Work) {
+        (work.last_at, work.broker) = (self.journal.now(), self.broker);
+        if work.count == 0 {
+            work.first_at = work.last_at;
+        }
+        work.count += 1;
+    }
+
+    /// Call it before the reply of the request is queued.
+    pub(crate) fn record_append(&self, append: SeenAppend) -> Arc<Receipt> {
+        let (state, receipt) = (&mut *self.journal.state.lock(), self.connection.receipt());
+        if let Some(work) = self.work(state, ClientRole::Writer, append.partition) {
+            work.acks = append.acks;
+            self.count(work);
+        }
+        let awaited = (append.acks != 0).then(|| Arc::clone(&receipt));
+        self.push(state, Deed::Append(append), awaited);
+        receipt
+    }
+
+    pub(crate) fn record_fetch(&self, fetch: SeenFetch) {
+        let state = &mut *self.journal.state.lock();
+        let Some(work) = self.work(state, ClientRole::Reader, fetch.partition) else { return };
+        let has_moved = std::mem::replace(&mut work.position, fetch.to) != fetch.to;
+        if fetch.to > fetch.from {
+            self.count(work);
+        } else if !has_moved {
+            return;
+        }
+        self.push(state, Deed::Fetch(fetch), None);
+    }
+
+    pub(crate) fn record_commit(
+        &self,
+        group: &str,
+        is_by_member: bool,
+        offsets: Vec<(JournalPartition, i64)>,
+    ) {
+        let (state, group) = (&mut *self.journal.state.lock(), Arc::<str>::from(shorten(group)));
+        for (partition, offset) in offsets {
+            let commit = SeenCommit { group: Arc::clone(&group), partition, offset, is_by_member };
+            self.push(state, Deed::Commit(commit), None);
+        }
+        self.record_last_commit(state, Coordinated::Group(group));
+    }
+
+    pub(crate) fn record_end_of_transaction(&self, transactional_id: &str, producer_id: i64) {
+        let state = &mut *self.journal.state.lock();
+        self.push(state, Deed::EndTransaction { producer_id }, None);
+        self.record_last_commit(state, Coordinated::Transaction(shorten(transactional_id)));
+    }
+
+    fn record_last_commit(&self, state: &mut JournalState, of: Coordinated) {
+        if state.commits.contains_key(&of) || state.has_room(|state| state.commits.len()) {
+            let Self { client, broker, .. } = *self;
+            state.commits.insert(of.clone(), LastCommit { of, client, broker, at: self.journal.now() });
+        }
+    }
+
+    /// Records a request of a member. `must_leave` is false for a static member, and for a request to leave.
+    pub(crate) fn record_member(
+        &self,
+        group: &str,
+        member_id: &str,
+        session_timeout: Option<Duration>,
+        must_leave: bool,
+    ) {
+        let (state, key) = (&mut *self.journal.state.lock(), (shorten(group), shorten(member_id)));
+        let before =
+            state.members.get(&key).map(|(member, _)| (member.session_timeout_ms, member.must_leave));
+        if before.is_none() && !state.has_room(|state| state.members.len()) {
+            return;
+        }
+        let member = SeenMember {
+            group: key.0.clone(),
+            client: self.client,
+            seen_at: self.journal.now(),
+            session_timeout_ms: session_timeout.map(to_millis).or(before.and_then(|(timeout, _)| timeout)),
+            must_leave: must_leave && before.is_none_or(|(_, must_leave)| must_leave),
+            has_hung_up: false,
+        };
+        state.members.insert(key, (member, Arc::clone(&self.connection)));
+    }
+
+    pub(crate) fn record_metadata_request(&self) {
+        if let Some((client, _)) = self.journal.state.lock().clients.get_mut(self.client.0) {
+            client.metadata_broker = Some(self.broker);
+        }
+    }
+}
+
+pub(crate) fn to_millis(time: Duration) -> Millis {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Keeps the end of a long name: a member id ends with its random part.
+fn shorten(name: &str) -> String {
+    name.chars().skip(name.chars().count().saturating_sub(MAX_NAME_CHARS)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_02_journal_is_off_until_it_is_started() {
+        let journal = Arc::new(Journal::default());
+        assert!(journal.witness(1, &Arc::default(), ClientName::default).is_none());
+        journal.begin_fault("black hole 1".to_owned(), Hindrance::Brokers(vec![1]));
+        journal.end_faults(|_, _| true);
+        journal.start();
+        assert!(journal.copy().unwrap().faults.is_empty());
+    }
+
+    #[test]
+    fn check_02_full_journal_counts_what_it_drops() {
+        let journal = Arc::new(Journal::default());
+        journal.start();
+        let witness = journal.witness(1, &Arc::default(), ClientName::default).unwrap();
+        for _ in 0..MAX_EVENTS + 3 {
+            witness.record(Deed::PositionLookup);
+        }
+        let state = journal.state.lock();
+        assert_eq!((state.events.len(), state.dropped), (MAX_EVENTS, 3));
+    }
+}

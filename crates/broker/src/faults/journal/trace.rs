@@ -1,0 +1,89 @@
+//! [`ConnectionTrace`]: which responses have reached a client, and who has closed its connection.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use tokio::time::Instant;
+
+use super::events::ClientIndex;
+
+/// The part of a connection that the journal keeps.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionTrace {
+    queued: AtomicU64,
+    written: AtomicU64,
+    /// When the connection ended, and whether the client has closed it.
+    pub(super) end: OnceLock<(Instant, bool)>,
+    /// `None` inside if the journal's list of clients is full.
+    pub(super) client: OnceLock<Option<ClientIndex>>,
+}
+
+impl ConnectionTrace {
+    /// Counts a reply that has got its place in the order of the responses.
+    pub(crate) fn count_queued(&self) {
+        self.queued.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts responses that were written to the socket. A client that has closed its connection does not read them.
+    pub(crate) fn count_written(&self, responses: usize) {
+        if !self.is_closed_by_client() {
+            self.written.fetch_add(responses as u64, Ordering::Release);
+        }
+    }
+
+    /// Only the first call counts.
+    pub(crate) fn close(&self, is_by_client: bool) {
+        self.end.get_or_init(|| (Instant::now(), is_by_client));
+    }
+
+    pub(super) fn is_closed_by_client(&self) -> bool {
+        self.end.get().is_some_and(|(_, is_by_client)| *is_by_client)
+    }
+
+    /// Returns the receipt for the request that is being handled.
+    pub(super) fn receipt(self: &Arc<Self>) -> Arc<Receipt> {
+        let response = self.queued.load(Ordering::Relaxed);
+        Arc::new(Receipt { connection: Arc::clone(self), response, has_failed: AtomicBool::new(false) })
+    }
+}
+
+/// Tells later whether a client got the acknowledgement of a batch.
+#[derive(Debug)]
+pub(crate) struct Receipt {
+    connection: Arc<ConnectionTrace>,
+    /// The number of responses before this one.
+    response: u64,
+    has_failed: AtomicBool,
+}
+
+impl Receipt {
+    /// The response has an error for the batch, although the batch was appended.
+    pub(crate) fn fail(&self) {
+        self.has_failed.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_acknowledged(&self) -> bool {
+        self.connection.written.load(Ordering::Acquire) > self.response
+            && !self.has_failed.load(Ordering::Acquire)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_03_only_a_written_success_is_an_acknowledgement() {
+        let connection = Arc::new(ConnectionTrace::default());
+        let receipts = [(); 4].map(|()| {
+            let receipt = connection.receipt();
+            connection.count_queued();
+            receipt
+        });
+        receipts[1].fail();
+        connection.count_written(3);
+        connection.close(true);
+        connection.count_written(1);
+        assert_eq!(receipts.map(|receipt| receipt.is_acknowledged()), [true, false, true, false]);
+    }
+}
