@@ -1,12 +1,14 @@
 //! The `milena` command.
 //!
 //! Start with [`args`] (the command line) and [`cluster`] (the cluster that a command uses). Each command has its own module: [`produce`],
-//! [`consume`], [`topics`], [`groups`], [`acls`], [`quotas`], [`mirror`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`incident`].
+//! [`consume`], [`topics`], [`groups`], [`acls`], [`quotas`], [`mirror`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`check`],
+//! [`incident`].
 #![forbid(unsafe_code)]
 
 mod acls;
 mod args;
 mod broker_cmd;
+mod check;
 mod client;
 mod cluster;
 mod cluster_cmd;
@@ -65,6 +67,8 @@ pub(crate) enum Outcome {
     Failed,
     /// The command was stopped by Ctrl-C, SIGTERM or SIGHUP before it was done.
     Interrupted,
+    /// `milena check` could not test the program.
+    NotTested,
 }
 
 fn main() -> ExitCode {
@@ -83,6 +87,7 @@ fn main() -> ExitCode {
     match outcome {
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Failed) => ExitCode::FAILURE,
+        Ok(Outcome::NotTested) => ExitCode::from(3),
         Ok(Outcome::Interrupted) => ExitCode::from(130),
         Err(error) => {
             say(&in_one_line(&error));
@@ -130,6 +135,7 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Ui(args) => ui::run(&global, &args).await,
         Command::Broker(args) => Box::pin(broker_cmd::run(&global, &args)).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,
+        Command::Check(args) => check::run(args).await,
         Command::Incident(args) => incident::run(&global, &args).await,
         Command::Completions(args) => manuals::print_completions(args.shell),
         Command::Man(args) => manuals::write_man_pages(&args.dir),
@@ -159,6 +165,8 @@ fn init_log(cli: &Cli) {
     let default = match (&cli.command, &cli.global) {
         (_, Global { verbose: true, .. }) => "info,milena=debug,milena_core=debug,milena_broker=debug",
         (Command::Broker(_), _) => "info",
+        // The report tells what the faults have caused.
+        (Command::Check(_), _) => "error",
         // The page reports unreachable brokers.
         (Command::Ui(_), _) => {
             "error,milena::security=warn,milena_storage=warn,milena_broker::node::remembered_settings=warn"

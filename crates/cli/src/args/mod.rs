@@ -3,6 +3,7 @@
 pub(crate) mod acls;
 pub(crate) mod admin;
 mod broker;
+mod check;
 mod cluster;
 mod consume;
 pub(crate) mod groups;
@@ -28,6 +29,7 @@ use milena_incident::IncidentArgs;
 use crate::settings::SettingsFile;
 use crate::{data_dir, in_one_line, say, usage_error};
 pub(crate) use broker::BrokerArgs;
+pub(crate) use check::CheckArgs;
 pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
 pub(crate) use consume::ConsumeArgs;
 pub(crate) use metadata::MetadataArgs;
@@ -47,6 +49,7 @@ Examples:
   milena -F client.properties topics list                       with the brokers and the login of a Java client
   milena broker --data /tmp/kafka --port 9092                   a broker for other programs
   milena broker --brokers 3                                     a cluster of three brokers; `milena cluster` can break and heal it
+  milena check --topic orders -- python service.py              what a program loses when brokers fail
   milena ui --brokers 3                                         a web page that shows a cluster, with buttons that break it
 
 Exit codes: 0 success; 1 failure, with the reason on standard error; 2 invalid command line; 130 interrupted before all records
@@ -100,7 +103,10 @@ impl Cli {
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         if cli.global.config_file.is_some()
-            && matches!(cli.command, Command::Broker(_) | Command::Cluster(_) | Command::Incident(_))
+            && matches!(
+                cli.command,
+                Command::Broker(_) | Command::Cluster(_) | Command::Check(_) | Command::Incident(_)
+            )
         {
             let message = "this command does not use the settings of a client: leave -F out\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
@@ -108,6 +114,7 @@ impl Cli {
         let own = match cli.command {
             Command::Broker(_) => "`milena broker` starts brokers on a data directory (--data)",
             Command::Cluster(_) => "`milena cluster` controls the cluster on a data directory (--data)",
+            Command::Check(_) => "`milena check` starts brokers in memory",
             Command::Ui(UiArgs { brokers: Some(_), .. }) => "`milena ui --brokers` starts brokers in memory",
             _ => return Ok(cli),
         };
@@ -222,6 +229,7 @@ pub(crate) enum Command {
     Ui(UiArgs),
     Broker(BrokerArgs),
     Cluster(ClusterArgs),
+    Check(CheckArgs),
     Incident(IncidentArgs),
     Completions(manuals::CompletionsArgs),
     Man(manuals::ManArgs),

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::path::Path;
+use std::process::{Child, Command, Stdio};
 use std::{fs, io};
 
 /// The signals that stop a command. Receives Ctrl-C only during a call of `received`.
@@ -22,6 +23,21 @@ impl StopSignals {
 /// Never returns: only a write notices a closed pipe.
 pub(crate) async fn stdout_closed() {
     pending().await
+}
+
+pub(crate) fn start_process_group(_command: &mut Command) {}
+
+/// There is no signal that a program could handle, so this kills it.
+pub(crate) fn terminate_process_group(child: &mut Child) {
+    kill_process_group(child);
+}
+
+/// Kills a child with its descendants. Errors mean that they have ended.
+pub(crate) fn kill_process_group(child: &mut Child) {
+    let mut taskkill = Command::new("taskkill");
+    taskkill.args(["/T", "/F", "/PID", &child.id().to_string()]).stdout(Stdio::null()).stderr(Stdio::null());
+    let _ = taskkill.status();
+    let _ = child.kill();
 }
 
 /// The directory inherits the rights of its parent.

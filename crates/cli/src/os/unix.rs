@@ -6,8 +6,11 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
+use std::process::{Child, Command};
 
+use rustix::process::{self, Pid};
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -63,6 +66,27 @@ pub(crate) async fn stdout_closed() {
         return;
     }
     pending::<()>().await;
+}
+
+/// Gives a program a process group of its own. Ctrl-C then reaches only this process.
+pub(crate) fn start_process_group(command: &mut Command) {
+    command.process_group(0);
+}
+
+/// Sends SIGTERM to the process group of a child.
+pub(crate) fn terminate_process_group(child: &mut Child) {
+    signal_group(child, process::Signal::TERM);
+}
+
+pub(crate) fn kill_process_group(child: &mut Child) {
+    signal_group(child, process::Signal::KILL);
+    // The child may have left its group. An error means that it has ended.
+    let _ = child.kill();
+}
+
+fn signal_group(child: &Child, signal: process::Signal) {
+    // An error means that the group has no more processes.
+    let _ = process::kill_process_group(Pid::from_child(child), signal);
 }
 
 /// Creates a directory that only this user can access.

@@ -5,6 +5,7 @@
 mod admin;
 mod bad_input;
 mod broker;
+mod check;
 mod cluster;
 mod consume;
 mod copy;

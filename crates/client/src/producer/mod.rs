@@ -20,6 +20,7 @@ mod typed;
 pub use delivery::Deliveries;
 pub use extensions::{HeaderSink, Partitioner, ProducerInterceptor, RecordInfo};
 pub use milena_core::config::{Acks, KeyPartitioner};
+pub use milena_core::producer::partition_for_key;
 pub use milena_core::record::RecordMetadata;
 pub use milena_protocol::records::Compression;
 pub use transact_session::{TransactBatch, TransactSession, TransactionOutcome};

@@ -53,12 +53,10 @@ pub struct Play<'a> {
 pub struct ClientTraffic {
     /// Whether any client has sent a request.
     pub has_clients: bool,
-    /// The time since a client last wrote a record, was sent one, or committed. `None` if no client has.
-    pub idle_time: Option<Duration>,
     /// The time since a client last wrote a record or was sent one. `None` if no client has.
     pub time_without_records: Option<Duration>,
-    /// Whether any client has committed offsets or ended a transaction.
-    pub has_commits: bool,
+    /// The time since the last fault ended, or since the journal started. `None` during a fault.
+    pub time_without_faults: Option<Duration>,
     /// Topic, partition and next offset of each client that fetches.
     pub positions: Vec<(String, i32, i64)>,
 }
@@ -99,7 +97,6 @@ impl EmbeddedCluster {
     pub fn traffic(&self) -> ClientTraffic {
         let (status, state) = (self.journal.status(), self.registry.cluster_state());
         let record_at = status.work.iter().filter(|work| work.count > 0).map(|work| work.last_at).max();
-        let commit_at = status.commits.iter().map(|commit| commit.at).max();
         let time_since = |at: u64| Duration::from_millis(status.now.saturating_sub(at));
         let positions =
             status.work.iter().filter(|work| work.role == ClientRole::Reader).filter_map(|work| {
@@ -111,9 +108,8 @@ impl EmbeddedCluster {
             });
         ClientTraffic {
             has_clients: !status.clients.is_empty(),
-            idle_time: record_at.max(commit_at).map(time_since),
             time_without_records: record_at.map(time_since),
-            has_commits: commit_at.is_some(),
+            time_without_faults: status.healed_at.map(time_since),
             positions: positions.collect(),
         }
     }

@@ -242,4 +242,6 @@ pub(crate) struct JournalStatus {
     pub(crate) clients: Vec<SeenClient>,
     pub(crate) work: Vec<Work>,
     pub(crate) commits: Vec<LastCommit>,
+    /// The end of the last fault, or 0. `None` during a fault.
+    pub(crate) healed_at: Option<Millis>,
 }

@@ -169,6 +169,10 @@ impl Journal {
             clients: state.clients(),
             work: state.work.values().copied().collect(),
             commits: state.commits.values().cloned().collect(),
+            healed_at: state
+                .active_faults
+                .is_empty()
+                .then(|| state.ended_faults.last().and_then(|fault| fault.to).unwrap_or(0)),
         }
     }
 
