@@ -23,7 +23,7 @@ use crate::metrics::MetricsWriter;
 use crate::network::{BoundListener, BrokerConnector, ListenerSecurity, RequestHandler, SocketServer};
 use crate::node::{
     Background, BrokerContext, DataDir, DataDirState, Membership, RegistryOwner, RunningBroker,
-    create_context, start_controlled_shutdown,
+    create_context, reject_foreign_files, start_controlled_shutdown,
 };
 use crate::tasks::{self, BoxFuture, TaskGate, random_uuid};
 
@@ -90,10 +90,11 @@ impl Broker {
     /// [`BrokerConfig::max_open_log_files`] limits the open files of the logs.
     ///
     /// # Errors
-    /// [`BrokerError::DataDirInUse`] if another broker uses the directory, [`BrokerError::Bind`] if an address is in use, or an error of
-    /// the disk.
+    /// [`BrokerError::DataDirInUse`] if another broker uses the directory, [`BrokerError::ForeignFile`] if another program does,
+    /// [`BrokerError::Bind`] if an address is in use, or an error of the disk.
     pub async fn start(config: BrokerConfig) -> Result<Self, BrokerError> {
         config.validate()?;
+        check_owner(&config.file_system, &config.data_dir, &[]).await?;
         let data_dir = lock_with_retries(&config.files(), &config.data_dir).await?;
         let faults = BrokerFaults::none(config.node_id);
         Self::start_on(config, data_dir, RegistryOwner::Alone, faults).await
@@ -119,6 +120,7 @@ impl Broker {
     /// stops.
     pub async fn start_or_join(config: BrokerConfig) -> Result<StartedOrJoined, BrokerError> {
         config.validate()?;
+        check_owner(&config.file_system, &config.data_dir, &[]).await?;
         let (files, until) = (config.files(), Instant::now() + JOIN_TIMEOUT);
         loop {
             let in_use = match lock(&files, &config.data_dir).await {
@@ -377,6 +379,16 @@ fn unregister(context: &BrokerContext) {
     } else if let Err(error) = context.registry.unregister(id, context.control_requests.broker_epoch()) {
         tracing::debug!(%error, "cannot unregister: the session has already timed out");
     }
+}
+
+/// Rejects the directory of another program, before anything is written to it.
+pub(crate) async fn check_owner(
+    fs: &SharedFileSystem,
+    path: &Path,
+    more_entries: &'static [&str],
+) -> Result<(), BrokerError> {
+    let (fs, path) = (fs.clone(), path.to_owned());
+    blocking(move || reject_foreign_files(&*fs, &path, more_entries)).await
 }
 
 /// Locks a directory. Waits for [`SHUTDOWN_WAIT`], because another broker may still be stopping, or another process may be checking the

@@ -81,7 +81,7 @@ impl Cluster {
     /// then does not start a broker.
     pub(crate) fn without_data(global: &Global) -> Option<String> {
         let dir = &global.data;
-        (global.bootstrap().is_none() && data_dir::is_unused(dir)).then(|| {
+        (global.bootstrap().is_none() && DataDirState::is_unused(dir)).then(|| {
             format!(
                 "{} has no data of the embedded broker (another directory: --data DIR; a cluster: -b HOST:PORT)",
                 dir.display()
@@ -172,7 +172,6 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         ));
     }
     data_dir::refuse_links(dir)?;
-    data_dir::refuse_foreign_files(dir)?;
     data_dir::refuse_secured(dir)?;
     let start = async |port| {
         let mut config = BrokerConfig::new(dir);
@@ -182,6 +181,7 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
     let found = match start(Lent::last(dir).map_or(0, |lent| lent.port)).await {
         // The port is now used by another program.
         Err(BrokerError::Bind { .. }) => start(0).await,
+        Err(error @ BrokerError::ForeignFile(_)) => return Err(data_dir::foreign_file_error(&error)),
         found => found,
     };
     let found = found.with_context(|| {

@@ -3,18 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use milena_broker::running;
 
 /// The default of `--data`.
 pub(crate) const DEFAULT: &str = "./.milena";
 /// This file exists if the last `milena broker` on the directory had TLS, a login or ACLs.
 const SECURED_FILE: &str = "milena-secured";
-
-/// A broker overwrites or renames what it finds under these names.
-const BROKER_ENTRIES: [&str; 3] = ["logs", "controller.log", "cluster.log"];
-/// A broker has used a directory that has one of these files. It creates the lock before any other entry.
-const BROKER_MARKS: [&str; 3] = [".lock", "controller.json", "cluster.json"];
 
 /// Records whether the broker that has just started is secured.
 pub(crate) fn mark_secured(dir: &Path, is_secured: bool) -> anyhow::Result<()> {
@@ -37,28 +32,9 @@ pub(crate) fn refuse_secured(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether the directory is missing, or no broker has used it. False if it cannot be read, so that the broker reports the cause.
-pub(crate) fn is_unused(dir: &Path) -> bool {
-    fs::read_dir(dir).map_or(!dir.exists(), |_| !BROKER_MARKS.iter().any(|name| dir.join(name).exists()))
-}
-
-/// Protects the files of other programs from a mistaken `--data`, such as `--data .` or the directory of Apache Kafka.
-pub(crate) fn refuse_foreign_files(dir: &Path) -> anyhow::Result<()> {
-    let has = |name: &&str| dir.join(name).exists();
-    ensure!(
-        !has(&"meta.properties"),
-        "{} is the log directory of a broker: connect to that broker with -b HOST:PORT, or name another directory with --data",
-        dir.display()
-    );
-    if let Some(entry) = BROKER_ENTRIES.into_iter().find(has)
-        && is_unused(dir)
-    {
-        bail!(
-            "{} belongs to another program, and the embedded broker would change it: name a new directory with --data",
-            dir.join(entry).display()
-        );
-    }
-    Ok(())
+/// Adds the way out to [`BrokerError::ForeignFile`](milena_broker::BrokerError::ForeignFile).
+pub(crate) fn foreign_file_error(error: &dyn std::error::Error) -> anyhow::Error {
+    anyhow!("{error}; name a new directory with --data")
 }
 
 /// The default directory can be a part of a cloned repository. A link in it would let the broker overwrite any file of the user.

@@ -10,9 +10,9 @@ use milena_storage::fs::{MemoryFileSystem, RealFileSystem, SharedFileSystem};
 use tokio::runtime::Handle;
 
 use super::runtime::ClusterRuntime;
-use super::secured::{SecuredSetup, create_private_dir};
+use super::secured::{SECURED_FILES, SecuredSetup, create_private_dir};
 use super::{BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, check_data_dir, count_brokers};
-use crate::broker::lock_with_retries;
+use crate::broker::{check_owner, lock_with_retries};
 use crate::configs::SecurityConfig;
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
 use crate::node::{DataDir, apply_remembered_settings};
@@ -162,7 +162,7 @@ impl EmbeddedClusterBuilder {
     ///
     /// # Errors
     /// - [`ClusterError::Cluster`] if the settings are invalid, another cluster uses the directory, or the directory belongs to a single
-    ///   broker or a larger cluster.
+    ///   broker, a larger cluster or another program.
     /// - [`ClusterError::Broker`] if a broker does not start.
     /// - [`ClusterError::TimedOut`] if the brokers do not find each other.
     pub async fn start(self) -> Result<EmbeddedCluster, ClusterError> {
@@ -186,6 +186,7 @@ impl EmbeddedClusterBuilder {
         // Before a file is created.
         (1..=self.brokers).try_for_each(|id| self.address(id).map(drop))?;
         let (fs, dir) = self.location();
+        check_owner(&fs, &dir, if self.is_secured { &SECURED_FILES } else { &[] }).await?;
         let data_dir = lock_with_retries(&log_files().wrap(fs.clone()), &dir).await?;
         let prepared = blocking(move || self.prepare(&fs, data_dir)).await;
         // A function of `configure` may have panicked.

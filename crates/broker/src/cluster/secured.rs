@@ -19,6 +19,8 @@ pub(super) const ADMIN: &str = "admin";
 pub(super) const CLIENT: &str = "client";
 
 const SETUP_FILE: &str = "secured.json";
+/// What a secured cluster writes into its directory.
+pub(super) const SECURED_FILES: [&str; 4] = [SETUP_FILE, "ca.pem", "admin.properties", "client.properties"];
 const MAX_SETUP_BYTES: usize = 1024 * 1024;
 /// A setting of the cluster: the id of the setup whose users and ACLs it has received.
 const SETUP_ID: &str = "secured.setup.id";

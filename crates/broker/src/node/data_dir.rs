@@ -24,6 +24,11 @@ pub(crate) const LOGS: &str = "logs";
 
 const LOCK_FILE: &str = ".lock";
 const ADDRESS_FILE: &str = "milena.json";
+/// A broker or a cluster overwrites, renames or deletes what it finds under these names.
+const OWN_ENTRIES: [&str; 6] =
+    [LOGS, "controller.log", "cluster.log", "broker-1", "retention.json", ADDRESS_FILE];
+/// A broker has used a directory that has one of these files. It creates the lock before any other entry.
+const MARKS: [&str; 3] = [LOCK_FILE, "controller.json", "cluster.json"];
 /// Maximum size of an address file. A valid one has a few hundred bytes.
 const ADDRESS_FILE_MAX: usize = 64 * 1024;
 
@@ -71,6 +76,29 @@ impl DataDirState {
             Err(error) => Err(BrokerError::io(lock)(error)),
         }
     }
+
+    /// Whether `dir` is missing, or no broker has used it. False if it cannot be read, so that the start of a broker reports the cause.
+    pub fn is_unused(dir: &Path) -> bool {
+        std::fs::read_dir(dir).map_or(!dir.exists(), |_| !has_mark(&RealFileSystem, dir))
+    }
+}
+
+fn has_mark(fs: &dyn FileSystem, dir: &Path) -> bool {
+    MARKS.iter().any(|name| fs.exists(&dir.join(name)))
+}
+
+/// Protects the files of other programs from a mistaken path, such as `.` or the directory of Apache Kafka. `more_entries` are further
+/// files that the caller will write. Blocking.
+pub(crate) fn reject_foreign_files(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    more_entries: &[&str],
+) -> Result<(), BrokerError> {
+    // Kafka's log directory has a lock file, too.
+    let of_kafka = Some(dir.join("meta.properties")).filter(|path| fs.exists(path));
+    let mut entries = OWN_ENTRIES.iter().chain(more_entries).map(|name| dir.join(name));
+    let foreign = of_kafka.or_else(|| entries.find(|path| fs.exists(path)).filter(|_| !has_mark(fs, dir)));
+    foreign.map_or(Ok(()), |path| Err(BrokerError::ForeignFile(path)))
 }
 
 /// Returns the broker that is running on `dir`, if there is one.

@@ -25,7 +25,6 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     let stop = Stop::listen()?;
     if !args.memory {
         data_dir::refuse_links(&global.data)?;
-        data_dir::refuse_foreign_files(&global.data)?;
     }
     let page = MetricsPage::bind(args).await?;
     let in_directory = || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
@@ -105,6 +104,7 @@ async fn start(config: BrokerConfig, topics: &[TopicSpec]) -> anyhow::Result<Bro
     let broker = Broker::start(config).await.map_err(|error| match error {
         BrokerError::InvalidConfig(_) => usage_error(error),
         BrokerError::Bind { .. } => port_error(&error),
+        BrokerError::ForeignFile(_) => data_dir::foreign_file_error(&error),
         error => error.into(),
     })?;
     for topic in topics {

@@ -132,6 +132,7 @@ async fn start(
         ClusterError::Cluster(BrokerError::InvalidConfig(_))
         | ClusterError::Broker { source: BrokerError::InvalidConfig(_), .. } => usage_error(error),
         ClusterError::Broker { source: BrokerError::Bind { .. }, .. } => port_error(&error),
+        ClusterError::Cluster(BrokerError::ForeignFile(_)) => crate::data_dir::foreign_file_error(&error),
         error => error.into(),
     })?;
     for topic in &args.topics {

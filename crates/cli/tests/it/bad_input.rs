@@ -169,7 +169,9 @@ fn directory_of_another_program_is_not_changed() {
         let path = sandbox.data().join(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, "precious").unwrap();
-        for command in [&["produce", "-t", "t"][..], &["broker", "-p", "0"], &["broker", "--brokers", "3"]] {
+        for command in
+            [&["produce", "-t", "t"][..], &["broker", "-p", "0"], &["broker", "--brokers", "3", "-p", "0"]]
+        {
             let error = sandbox.run(command).error(1);
             assert!(error.contains("directory with --data"), "{error}");
         }

@@ -301,3 +301,26 @@ async fn cluster_01_test_may_block_and_pause_its_clock() {
     cluster.create_topic("paused", 1, 1).await.unwrap();
     assert_eq!([cluster.leader("blocking", 0), cluster.leader("paused", 0)], [Some(1); 2]);
 }
+
+#[tokio::test]
+async fn cluster_04_directory_of_another_program_is_not_changed() {
+    let of_kafka = ["meta.properties", ".lock"];
+    for files in [&["logs"][..], &["cluster.log"], &["milena.json"], &of_kafka, &["client.properties"]] {
+        let dir = tempfile::tempdir().unwrap();
+        for file in files {
+            std::fs::write(dir.path().join(file), "precious").unwrap();
+        }
+        let is_named = |error| matches!(error, BrokerError::ForeignFile(path) if path.ends_with(files[0]));
+        let cluster = EmbeddedCluster::builder().data_dir(dir.path()).secured().start().await;
+        assert!(
+            matches!(cluster.map(drop), Err(ClusterError::Cluster(BrokerError::ForeignFile(_)))),
+            "{files:?}"
+        );
+        // Only a secured cluster writes that file.
+        if files[0] != "client.properties" {
+            assert!(is_named(Broker::start(BrokerConfig::new(dir.path())).await.unwrap_err()));
+            assert!(is_named(Broker::start_or_join(BrokerConfig::new(dir.path())).await.unwrap_err()));
+        }
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), files.len());
+    }
+}
