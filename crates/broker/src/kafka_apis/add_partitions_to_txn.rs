@@ -1,6 +1,7 @@
 //! AddPartitionsToTxn (key 24), versions 0 to 5.
 //!
-//! Producers send versions 0 to 3, which add all partitions or none. Only brokers may send the later ones (KIP-890).
+//! Producers send versions 0 to 3, which add all partitions or none. The later ones are meant for brokers (KIP-890). They need
+//! CLUSTER_ACTION instead, and some clients send them, such as @platformatic/kafka.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
@@ -43,13 +44,19 @@ async fn handle(
         };
         return response;
     }
-    if let Err(code) = context.broker.authorizer.authorize_broker(&context.session, context.api) {
-        return error_response(&request, code);
+    if let Err(denied) = rights.authorize(AclOperation::ClusterAction, Resource::Cluster) {
+        return error_response(&request, denied.code());
     }
     for transaction in request.transactions {
         let mode =
             if transaction.verify_only { AddPartitionsMode::VerifyOnly } else { AddPartitionsMode::ByLeader };
-        let topic_results = add_partitions(context, &transaction, mode).await;
+        // A leader names only its own partitions, and among them those of __consumer_offsets.
+        let refused =
+            (!context.session.is_broker).then(|| partition_refusals(context, &transaction, |_| true));
+        let topic_results = match refused.flatten() {
+            Some(refusals) => refusals,
+            None => add_partitions(context, &transaction, mode).await,
+        };
         response
             .results_by_transaction
             .push(AddPartitionsToTxnResult { transactional_id: transaction.transactional_id, topic_results });
@@ -68,10 +75,20 @@ fn refusals(
     {
         return Some(results(&transaction.topics, |_, _| denied.code()));
     }
+    partition_refusals(context, transaction, |topic| {
+        !is_internal_topic(topic) && rights.authorize(AclOperation::Write, Resource::Topic(topic)).is_ok()
+    })
+}
+
+/// Returns the results if one of the partitions is not allowed or does not exist.
+fn partition_refusals(
+    context: &RequestContext,
+    transaction: &AddPartitionsToTxnTransaction,
+    is_allowed: impl Fn(&str) -> bool,
+) -> Option<Vec<AddPartitionsToTxnTopicResult>> {
     let cluster = context.broker.registry.cluster_state();
     let topics = results(&transaction.topics, |topic, partition| {
-        if is_internal_topic(topic) || rights.authorize(AclOperation::Write, Resource::Topic(topic)).is_err()
-        {
+        if !is_allowed(topic) {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED
         } else if cluster.partition(topic, partition).is_none() {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION

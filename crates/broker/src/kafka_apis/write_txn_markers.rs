@@ -24,7 +24,9 @@ async fn handle(
     request: WriteTxnMarkersRequest,
     rights: Rights,
 ) -> WriteTxnMarkersResponse {
-    if let Err(denied) = rights.authorize(AclOperation::Alter, Resource::Cluster) {
+    if !rights.allows(AclOperation::ClusterAction, Resource::Cluster)
+        && let Err(denied) = rights.authorize(AclOperation::Alter, Resource::Cluster)
+    {
         return error_response(&request, denied.code());
     }
     if request.markers.iter().any(|marker| marker.producer_id < 0 || marker.producer_epoch < 0) {

@@ -380,3 +380,25 @@ async fn coordinator_35_stale_member_epoch_is_illegal_generation() {
     assert_eq!(producer.commit_offset("m", epoch - 1).await, ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(producer.commit_offset("m", epoch).await, ErrorCode::NONE);
 }
+
+/// @platformatic/kafka sends the newest version that the broker offers.
+#[tokio::test]
+async fn client_adds_partitions_with_the_version_of_brokers() {
+    let mut producer = Producer::start(1, 2).await;
+    let add = async |partition| {
+        let transaction = AddPartitionsToTxnTransaction {
+            transactional_id: "y".into(),
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            verify_only: false,
+            topics: vec![AddPartitionsToTxnTopic { name: "t".into(), partitions: vec![partition] }],
+        };
+        let request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
+        let response = producer.call(COORDINATOR, 5, &request).await;
+        response.results_by_transaction[0].topic_results[0].results_by_partition[0].partition_error_code
+    };
+    assert_eq!([add(99).await, add(0).await], [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE]);
+    assert_eq!(producer.produce(11, 0, 0).await, ErrorCode::NONE);
+    producer.end(true).await;
+    assert_eq!(producer.read_committed(0, 2).await.1, [0_i64; 0]);
+}

@@ -69,6 +69,9 @@ impl StateOperation for InitializeShareGroupStateRequest {
         input: Self::Input,
     ) -> Result<Self::Output, ErrorCode> {
         let Self::Input { state_epoch, start_offset, .. } = input;
+        if start_offset < -1 {
+            return Err(ErrorCode::INVALID_REQUEST);
+        }
         match context.state.get(&key).map(|state| state_epoch.cmp(&state.state_epoch)) {
             Some(Ordering::Less) => return Err(ErrorCode::FENCED_STATE_EPOCH),
             // A repeated request must not undo the progress since the first one.

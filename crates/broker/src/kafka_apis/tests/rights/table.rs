@@ -60,10 +60,7 @@ impl RightsTable {
     }
 
     async fn is_for_brokers<R: Request>(&mut self) {
-        self.refuses_clients(R::default()).await;
-    }
-
-    async fn refuses_clients<R: Request>(&mut self, request: R) {
+        let request = R::default();
         for version in served::<R>() {
             let response = self.ask(version, &request, everything()).await;
             assert!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), "{response}");
@@ -133,10 +130,7 @@ async fn transactions(table: &mut RightsTable) {
     let acls = [on_id(Write), on_topic(Write, "t"), on_topic(Write, "secret")];
     assert!(table.ask(3, &add, acls[..2].to_vec()).await.contains("OPERATION_NOT_ATTEMPTED"));
     table.needs(..4, add, &acls).await;
-    for version in [4, 5] {
-        let response = table.ask(version, &AddPartitionsToTxnRequest::default(), everything()).await;
-        assert!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), "{response}");
-    }
+    table.needs(4.., AddPartitionsToTxnRequest::default(), &[on_cluster(ClusterAction)]).await;
 
     let acls = [on_id(Write), on_group(Read), on_topic(Read, "t")];
     table
@@ -160,7 +154,13 @@ async fn transactions(table: &mut RightsTable) {
 
     let topic = WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] };
     let markers = vec![message!(WritableTxnMarker { topics: vec![topic] })];
-    table.needs(.., WriteTxnMarkersRequest { markers }, &[on_cluster(Alter)]).await;
+    let write = WriteTxnMarkersRequest { markers };
+    for version in served::<WriteTxnMarkersRequest>() {
+        for (operation, is_allowed) in [(Alter, true), (ClusterAction, true), (AlterConfigs, false)] {
+            let response = table.ask(version, &write, [on_cluster(operation)]).await;
+            assert_eq!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), !is_allowed, "{response}");
+        }
+    }
     let topic = describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] };
     table.needs(.., DescribeProducersRequest { topics: vec![topic] }, &[on_topic(Read, "t")]).await;
 }
@@ -342,11 +342,11 @@ async fn share_groups(table: &mut RightsTable) {
             &[on_cluster(ClusterAction)],
         )
         .await;
-    table.refuses_clients(state_request::<InitializeShareGroupStateRequest>()).await;
-    table.refuses_clients(state_request::<ReadShareGroupStateRequest>()).await;
-    table.refuses_clients(state_request::<WriteShareGroupStateRequest>()).await;
-    table.refuses_clients(state_request::<DeleteShareGroupStateRequest>()).await;
-    table.refuses_clients(state_request::<ReadShareGroupStateSummaryRequest>()).await;
+    table.needs(.., state_request::<InitializeShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
+    table.needs(.., state_request::<ReadShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
+    table.needs(.., state_request::<WriteShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
+    table.needs(.., state_request::<DeleteShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
+    table.needs(.., state_request::<ReadShareGroupStateSummaryRequest>(), &[on_cluster(ClusterAction)]).await;
 }
 
 fn state_request<R: StateRequest>() -> R {
