@@ -1,6 +1,7 @@
 //! The subscriptions and assignments that consumers embed in the classic protocol (Kafka: `ConsumerProtocol`).
 
 use bytes::Bytes;
+use milena_protocol::messages::ConsumerProtocolSubscription;
 use milena_protocol::{Decoder, Encoder, Message};
 
 /// The protocol type of consumers, whose subscriptions the broker can read.
@@ -12,6 +13,13 @@ pub(crate) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
     let version = decoder.i16("version").ok()?;
     // Later versions only add fields at the end.
     M::decode(&mut decoder, version.min(M::VERSIONS.max)).ok()
+}
+
+/// Reads the topics of a subscription. Like Kafka, it reads only the fields of version 0: some clients label those with a later version.
+pub(super) fn decode_topics(subscription: &Bytes) -> Option<Vec<String>> {
+    let mut decoder = Decoder::new(subscription.clone());
+    decoder.i16("version").ok()?;
+    Some(ConsumerProtocolSubscription::decode(&mut decoder, 0).ok()?.topics)
 }
 
 /// Writes a subscription or an assignment; None if a string is too long.

@@ -7,11 +7,9 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use milena_collections::SortedSet;
-use milena_protocol::messages::{
-    ConsumerProtocolSubscription, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
-};
+use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
-use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded};
+use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_topics};
 use super::context::{Cleanup, GroupContext, GroupTimer};
 use super::records::GroupRecord;
 use super::state::GroupState;
@@ -166,7 +164,7 @@ pub(super) fn subscribed_topics(group: &GroupMetadataValue) -> Option<SortedSet<
     }
     let mut topics = SortedSet::new();
     for member in &group.members {
-        topics.extend(decode_embedded::<ConsumerProtocolSubscription>(&member.subscription)?.topics);
+        topics.extend(decode_topics(&member.subscription)?);
     }
     Some(topics)
 }

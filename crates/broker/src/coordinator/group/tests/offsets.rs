@@ -196,6 +196,18 @@ fn coordinator_37_offsets_in_use_are_not_deleted() {
 }
 
 #[test]
+fn coordinator_37_subscription_needs_only_version_0_fields() {
+    let mut groups = Groups::new();
+    let labelled_1 = Bytes::from_static(b"\0\x01\0\0\0\x01\0\x01t\xff\xff\xff\xff");
+    let _join = groups.join_as("", |join| join.protocols[0].1 = labelled_1.clone());
+    groups.sync("m1", 1, &[]);
+    let topics = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0])];
+    let delete = |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
+    let deleted = response_of(groups.shard.submit(OperationKey::Exclusive("g".to_owned()), delete)).unwrap();
+    assert_eq!((deleted["t"], deleted["u"]), (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE));
+}
+
+#[test]
 fn coordinator_37_offsets_of_another_protocol_type_stay() {
     let mut groups = Groups::new();
     let _join = groups.join_as("", |join| join.protocol_type = "connect".to_owned());
