@@ -19,6 +19,9 @@ pub(super) const API: ApiRow = row!(ApiVersionsRequest, 0..=5, inline, [anyone],
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
 
+/// The level 4.4-IV2. No record of this broker depends on it, but tools take it for the version of Kafka.
+const METADATA_VERSION: i16 = 33;
+
 /// The node id of a client that does not expect a certain broker.
 const ANY_NODE: i32 = -1;
 
@@ -74,6 +77,7 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
 pub(super) fn features(broker: &BrokerContext) -> Vec<(&'static str, i16)> {
     let all = [
         ("group.version", 1),
+        ("metadata.version", METADATA_VERSION),
         ("share.version", broker.shares.config.version),
         ("transaction.version", broker.config.transactions.version),
     ];

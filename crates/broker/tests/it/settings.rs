@@ -158,3 +158,20 @@ async fn admin_29_kerberos_login_setting_needs_no_listener() {
         assert_eq!(Client::to(&broker).await.call(1, &request).await.responses[0].error_code, expected);
     }
 }
+
+#[tokio::test]
+async fn admin_28_unknown_topic_setting_has_kafkas_text() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path(), &[]).await;
+    broker.create_topic("t", 1, 1).await.unwrap();
+    let configs = vec![AlterableConfig {
+        name: "no.such".to_owned(),
+        config_operation: 0,
+        value: Some("1".to_owned()),
+    }];
+    let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: "t".to_owned(), configs }];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let response = Client::to(&broker).await.call(1, &request).await.responses.remove(0);
+    assert_eq!(response.error_code, ErrorCode::INVALID_CONFIG);
+    assert_eq!(response.error_message.as_deref(), Some("Unknown topic config name: no.such"));
+}

@@ -366,7 +366,11 @@ fn validate_configs(
         };
         SettingScope::Topic
             .check(&name, &value)
-            .unwrap_or_else(|| config.set(&name, &value).map_err(|error| error.to_string()))
+            .unwrap_or_else(|| match config.get(&name) {
+                Some(_) => config.set(&name, &value).map_err(|error| error.to_string()),
+                // Clients match Kafka's text.
+                None => Err(format!("Unknown topic config name: {name:.200}")),
+            })
             .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
         checked.insert(name, value);
     }

@@ -220,7 +220,13 @@ async fn admin_41_kafbat_gets_its_pages() {
         client_software_version: "3.9.1".into(),
         ..Default::default()
     };
-    assert!(!console.broker(1).call(4, &features).await.finalized_features.is_empty());
+    // It takes the version of Kafka from this feature.
+    let features = console.broker(1).call(4, &features).await.finalized_features;
+    assert!(
+        features
+            .iter()
+            .any(|feature| (&*feature.name, feature.max_version_level) == ("metadata.version", 33))
+    );
     assert_eq!(
         console.ask(1, quorum("__cluster_metadata")).await.topics[0].partitions[0].current_voters.len(),
         3
@@ -230,7 +236,7 @@ async fn admin_41_kafbat_gets_its_pages() {
         vec![describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] }];
     let producers = console.ask(console.leader, DescribeProducersRequest { topics }).await;
     assert_eq!(producers.topics[0].partitions[0].active_producers[0].producer_id, 7);
-    // Without metadata.version, it takes the cluster for one without IncrementalAlterConfigs.
+    // For a level that it does not know, it uses the old API.
     console.save_with_alter_configs().await;
 }
 
