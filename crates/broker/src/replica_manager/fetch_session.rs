@@ -332,8 +332,25 @@ fn partition_bytes(topic: &TopicKey) -> usize {
 }
 
 impl CachedPartitions {
-    /// Adds and removes the partitions that a request names.
+    /// Adds and removes the partitions that a request names. If it does both with a partition, a client's session loses it, as in Kafka. A
+    /// follower does that to get the full state of the partition again.
     fn change(&mut self, request: &FetchRequest) {
+        let is_follower = request.replica_state.replica_id >= 0;
+        if is_follower {
+            self.forget_all(request);
+        }
+        for topic in &request.topics {
+            let key = Arc::new(TopicKey { name: topic.topic.clone(), id: topic.topic_id });
+            for requested in &topic.partitions {
+                self.add(&key, requested);
+            }
+        }
+        if !is_follower {
+            self.forget_all(request);
+        }
+    }
+
+    fn forget_all(&mut self, request: &FetchRequest) {
         for forgotten in &request.forgotten_topics_data {
             let topic = Arc::new(TopicKey { name: forgotten.topic.clone(), id: forgotten.topic_id });
             for partition in &forgotten.partitions {
@@ -342,12 +359,6 @@ impl CachedPartitions {
         }
         if !request.forgotten_topics_data.is_empty() {
             self.due.retain(|index| self.partitions[*index].is_some());
-        }
-        for topic in &request.topics {
-            let key = Arc::new(TopicKey { name: topic.topic.clone(), id: topic.topic_id });
-            for requested in &topic.partitions {
-                self.add(&key, requested);
-            }
         }
     }
 
@@ -570,6 +581,19 @@ mod tests {
         let to_partition_read = |(index, (data, is_idle))| PartitionRead { index, data, is_idle };
         let responses = fetch.finish(indexes.into_iter().zip(found).map(to_partition_read).collect());
         responses.iter().flat_map(|topic| &topic.partitions).map(|data| data.partition_index).collect()
+    }
+
+    #[test]
+    fn partition_that_is_added_and_forgotten_stays_for_followers() {
+        for (replica_id, expected) in [(-1, vec![0]), (2, vec![0, 1])] {
+            let mut change = request(7, 1, &[0, 1]);
+            change.replica_state.replica_id = replica_id;
+            change.forgotten_topics_data =
+                vec![ForgottenTopic { topic: "t".to_owned(), partitions: vec![1], ..Default::default() }];
+            let mut partitions = CachedPartitions::default();
+            partitions.change(&change);
+            assert!(partitions.due().map(|(_, cached)| cached.requested.partition).eq(expected));
+        }
     }
 
     fn data(partition_index: i32, high_watermark: i64, records: &'static [u8]) -> PartitionData {
