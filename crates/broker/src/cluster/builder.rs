@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use milena_protocol::host_port::bare_host;
+use milena_security::Secret;
 use milena_storage::fs::{MemoryFileSystem, RealFileSystem, SharedFileSystem};
 use tokio::runtime::Handle;
 
@@ -22,6 +23,8 @@ use crate::{BrokerConfig, BrokerError, ListenerConfig};
 
 /// The listener for requests between brokers, including the controller's.
 const INTERNAL: &str = "INTERNAL";
+/// Its name if the setting `listeners` has an [`INTERNAL`] for clients.
+const OTHER_INTERNAL: &str = "MILENA_INTERNAL";
 
 /// Default session timeout. Kafka uses 9 s, because networks and garbage collection can delay heartbeats. Here they cannot, and a test that
 /// kills a broker waits for this timeout. 1 s still allows for three missed heartbeats on a busy machine.
@@ -31,7 +34,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// use 1.2 GB and start in 40 s.
 const MAX_BROKERS: i32 = 100;
 
-type Configure = Box<dyn Fn(&mut BrokerConfig) + Send + Sync>;
+type Configure = Box<dyn Fn(&mut BrokerConfig) -> Result<(), BrokerError> + Send + Sync>;
 
 /// Builds an [`EmbeddedCluster`]. By default: three brokers, in memory.
 #[must_use]
@@ -128,7 +131,17 @@ impl EmbeddedClusterBuilder {
     /// Changes the configuration of each broker before its first start. Do not change the id, the data directory or the address of the
     /// listener `INTERNAL`: the cluster needs them. The first listener is the one of [`bootstrap`](EmbeddedCluster::bootstrap).
     pub fn configure(mut self, change: impl Fn(&mut BrokerConfig) + Send + Sync + 'static) -> Self {
-        self.configure.push(Box::new(change));
+        self.configure.push(Box::new(move |config| {
+            change(config);
+            Ok(())
+        }));
+        self
+    }
+
+    /// Gives each broker a setting with Kafka's name: see [`BrokerConfig::set`]. [`start`](Self::start) reports an invalid one.
+    pub fn set(mut self, name: &str, value: &str) -> Self {
+        let (name, value) = (name.to_owned(), Secret::new(value.to_owned()));
+        self.configure.push(Box::new(move |config| config.set(&name, value.expose())));
         self
     }
 
@@ -261,7 +274,7 @@ impl EmbeddedClusterBuilder {
     ) -> Result<BrokerConfig, BrokerError> {
         let (bind, advertised_host) = (self.address(id)?, self.advertised_host.clone());
         let external = ListenerConfig { bind, advertised_host, ..ListenerConfig::loopback(0) };
-        let internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
+        let mut internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
         let mut config = BrokerConfig {
             node_id: id,
             file_system: fs.clone(),
@@ -275,13 +288,24 @@ impl EmbeddedClusterBuilder {
             secured.configure(&mut config)?;
         }
         for change in &self.configure {
-            change(&mut config);
+            change(&mut config)?;
         }
         // The setting `listeners` replaces all of them.
-        if config.inter_broker_listener() == INTERNAL
-            && config.listeners.iter().all(|listener| listener.name != INTERNAL)
+        if config.inter_broker_listener() == INTERNAL {
+            if config.declared_listeners.contains(INTERNAL) {
+                OTHER_INTERNAL.clone_into(&mut internal.name);
+                config.inter_broker_listener_name = Some(internal.name.clone());
+            }
+            if config.listeners.iter().all(|listener| listener.name != internal.name) {
+                config.listeners.push(internal);
+            }
+        }
+        // The login is then one for a listener of clients, which the brokers do not use.
+        let of_kafka = config.kafkas_inter_broker_listener();
+        if of_kafka.is_some_and(|name| config.is_for_clients(&name))
+            || config.declared_listeners.contains(INTERNAL)
         {
-            config.listeners.push(internal);
+            config.security.inter_broker_mechanism = None;
         }
         // All brokers share the limit of this process for open files.
         let listeners = config.listeners.len() * usize::try_from(self.brokers).unwrap_or(1);

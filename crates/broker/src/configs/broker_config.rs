@@ -14,6 +14,7 @@ use milena_storage::fs::{OpenFileCache, RealFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, LogConfig};
 
 use super::group_configs::GroupConfig;
+use super::listeners::DeclaredListeners;
 use super::security_config::SecurityConfig;
 use super::share_config::ShareConfig;
 use super::telemetry_config::TelemetryReceiver;
@@ -58,9 +59,9 @@ settings! {
         pub max_open_log_files: Option<usize> = None,
         /// `listeners` and `advertised.listeners`: at least one.
         pub listeners: Vec<ListenerConfig> = vec![ListenerConfig::loopback(0)],
-        /// `inter.broker.listener.name`: the listener for requests between brokers, and the only one that accepts the controller's
-        /// requests. Only brokers can log in on it. `None`: brokers use the first listener, and no listener accepts the controller's
-        /// requests.
+        pub(crate) declared_listeners: DeclaredListeners = DeclaredListeners::default(),
+        /// A listener that only brokers can log in to, and the only one that accepts the controller's requests. A cluster adds it on
+        /// 127.0.0.1. It is not the setting `inter.broker.listener.name`, whose listener serves clients, as in Kafka.
         pub inter_broker_listener_name: Option<String> = None,
         /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
         pub stored: BTreeMap<String, String> = BTreeMap::new(),
@@ -185,6 +186,7 @@ impl BrokerConfig {
         if self.node_id < 0 {
             return invalid(format!("node.id is {}, but must not be negative", self.node_id));
         }
+        self.validate_listener_names().map_err(BrokerError::InvalidConfig)?;
         if self.listeners.is_empty() {
             return invalid("listeners is empty, but a broker needs at least one".to_owned());
         }
@@ -199,14 +201,10 @@ impl BrokerConfig {
                 ));
             }
         }
-        if let Some(name) = &self.inter_broker_listener_name
-            && !self.listeners.iter().any(|listener| listener.name == *name)
-        {
-            return invalid(format!("inter.broker.listener.name is {name}, but no listener has that name"));
-        }
         self.security.validate(
             &self.listeners.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>(),
             self.inter_broker_listener_name.as_deref(),
+            &self.declared_listeners,
         )?;
         if self.num_partitions < 1 {
             return invalid(format!("num.partitions is {}, but must be at least 1", self.num_partitions));

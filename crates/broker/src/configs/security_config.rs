@@ -7,6 +7,7 @@ use milena_security::sasl::Mechanism;
 use milena_security::{Secret, SecretBytes, SecurityError, SecurityProtocol};
 use milena_server_security::ListenerSettings;
 
+use super::listeners::DeclaredListeners;
 use crate::BrokerError;
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
@@ -19,7 +20,10 @@ const LISTENER_PREFIX: &str = "listener.name.";
 /// - `sasl.enabled.mechanisms`, `sasl.oauthbearer.*`, `sasl.server.max.receive.size`, `connections.max.reauth.ms`.
 /// - Each of them for one listener, after `listener.name.NAME.`.
 /// - `listener.name.NAME.MECHANISM.sasl.jaas.config`. Without it, PLAIN takes the passwords of the SCRAM users.
-/// - `sasl.mechanism.inter.broker.protocol`. Without it, brokers log in to each other with a random secret of their cluster.
+/// - `sasl.mechanism.inter.broker.protocol`, for the listener `INTERNAL` of a cluster. Without it, brokers log in to each other with a random
+///   secret of their cluster.
+///
+/// A security setting that cannot be honoured stops the start, so that no port is more open than its settings say.
 ///
 /// ```
 /// let mut config = milena_broker::BrokerConfig::new("data");
@@ -59,8 +63,14 @@ impl SecurityConfig {
         let invalid = |error: SecurityError| BrokerError::InvalidConfig(format!("`{name}`: {error}"));
         match name {
             PROTOCOL_MAP => {
-                self.protocols =
-                    value.split(',').map(parse_protocol).collect::<Result<_, _>>().map_err(invalid)?;
+                let mut protocols = BTreeMap::new();
+                for entry in value.split(',') {
+                    let (listener, protocol) = parse_protocol(entry).map_err(invalid)?;
+                    if protocols.insert(listener, protocol).is_some_and(|other| other != protocol) {
+                        return Err(invalid(SecurityError::new("a listener has two protocols")));
+                    }
+                }
+                self.protocols = protocols;
             }
             "sasl.mechanism.inter.broker.protocol" => {
                 self.inter_broker_mechanism = Some(value.trim().parse().map_err(invalid)?);
@@ -119,11 +129,16 @@ impl SecurityConfig {
     }
 
     /// Rejects settings that no listener uses: after a typing error, a listener must not be open to all.
-    pub(super) fn validate(&self, listeners: &[&str], inter_broker: Option<&str>) -> Result<(), BrokerError> {
+    pub(super) fn validate(
+        &self,
+        listeners: &[&str],
+        inter_broker: Option<&str>,
+        declared: &DeclaredListeners,
+    ) -> Result<(), BrokerError> {
         let invalid = |reason| Err(BrokerError::InvalidConfig(reason));
         let lacks_protocol =
             |listener: &&&str| Some(**listener) != inter_broker && self.named_protocol(listener).is_none();
-        let is_in_use = !self.protocols.is_empty() || !self.settings.is_empty();
+        let is_in_use = declared.is_set() || !self.protocols.is_empty() || !self.settings.is_empty();
         if is_in_use && let Some(listener) = listeners.iter().find(lacks_protocol) {
             return invalid(format!("listener {listener} has no protocol: add it to {PROTOCOL_MAP}"));
         }
@@ -134,12 +149,17 @@ impl SecurityConfig {
         }
         for (owner, name) in self.settings.keys() {
             let is_for_tls = name.starts_with("ssl.");
-            let uses_it = |listener: &&str| {
+            let uses_it = |listener: &str| {
                 let protocol = self.protocol(listener);
                 owner.as_ref().is_none_or(|owner| *owner == listener.to_uppercase())
                     && if is_for_tls { protocol.has_tls() } else { protocol.has_sasl() }
             };
-            if !listeners.iter().any(uses_it) {
+            if !listeners
+                .iter()
+                .copied()
+                .chain(declared.of_controller.iter().map(String::as_str))
+                .any(uses_it)
+            {
                 let named = owner.as_ref().map(|owner| format!(" named {owner}")).unwrap_or_default();
                 let layer = if is_for_tls { "TLS" } else { "SASL" };
                 return invalid(format!(
@@ -158,7 +178,7 @@ pub(crate) fn split_listener_prefix(name: &str) -> Option<(&str, &str)> {
 
 /// Whether a setting has Kafka's type `password`.
 pub(crate) fn is_secret_setting(name: &str) -> bool {
-    [".password", ".jaas.config", ".key", ".certificate.chain", ".certificates"]
+    [".password", ".passphrase", ".secret", ".jaas.config", ".key", ".certificate.chain", ".certificates"]
         .iter()
         .any(|suffix| name.ends_with(suffix))
 }

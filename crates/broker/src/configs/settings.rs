@@ -5,7 +5,6 @@ use milena_storage::LogConfig;
 
 use super::broker_config::{BrokerConfig, ThrottleConfig};
 use super::dynamic_settings::SettingValues;
-use super::listeners::set_listeners;
 use super::security_config::split_listener_prefix;
 use super::share_config::ShareConfig;
 use super::stored_settings::{SettingScope, invalid_value};
@@ -92,7 +91,7 @@ impl BrokerConfig {
     /// # Errors
     /// [`BrokerError::InvalidConfig`] for an unknown setting or an invalid value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), BrokerError> {
-        if set_listeners(self, name, value)? || self.security.set(name, value)? {
+        if self.set_listeners(name, value)? || self.security.set(name, value)? {
             return Ok(());
         }
         if let Some(checked) = SettingScope::Broker.check(name, value) {

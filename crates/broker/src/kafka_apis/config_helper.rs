@@ -152,7 +152,14 @@ fn listener_settings(broker: &BrokerContext) -> SettingValues {
                 format!("{}:{}", listener.name, config.security.protocol(&listener.name).name())
             }),
         ),
-        ("inter.broker.listener.name", vec![config.inter_broker_listener().to_owned()]),
+        (
+            "inter.broker.listener.name",
+            vec![
+                config
+                    .kafkas_inter_broker_listener()
+                    .unwrap_or_else(|| config.inter_broker_listener().to_owned()),
+            ],
+        ),
         ("log.dirs", vec![broker.replica_manager.logs().dir().display().to_string()]),
     ];
     lists

@@ -73,3 +73,39 @@ async fn security_55_broker_with_a_wrong_login_does_not_start() {
         );
     }
 }
+
+/// `INTERNAL` is also the name of the listener that a cluster adds for itself.
+#[tokio::test]
+async fn security_57_clients_use_the_listener_between_brokers() {
+    for name in ["INTERNAL", "BROKER"] {
+        let jaas = "PlainLoginModule required username=b password=secret user_b=secret user_ada=right;";
+        let settings = [
+            ("inter.broker.listener.name", name),
+            ("listeners", &format!("{name}://127.0.0.1:0")),
+            ("listener.security.protocol.map", &format!("{name}:SASL_PLAINTEXT")),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+            (&format!("listener.name.{}.plain.sasl.jaas.config", name.to_lowercase()), jaas),
+        ];
+        let builder = EmbeddedCluster::builder().brokers(2).session_timeout(crate::support::SOON);
+        let cluster = settings
+            .iter()
+            .fold(builder, |builder, (name, value)| builder.set(name, value))
+            .start()
+            .await
+            .unwrap();
+        cluster.create_topic_with("t", 1, 2, &[("min.insync.replicas", "2")]).await.unwrap();
+        let leader = cluster.status().into_iter().find(|broker| broker.leads == 1).unwrap().bootstrap;
+        for (user, password) in [("ada", "right"), ("b", "secret")] {
+            let mut client = Client::connect(leader.parse().unwrap()).await;
+            assert_eq!(client.plain(user, password).await, ErrorCode::NONE);
+            assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
+            let stop = client.call(4, &milena_protocol::messages::StopReplicaRequest::default()).await;
+            assert_eq!(
+                stop.error_code,
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                "no login makes a client a broker"
+            );
+        }
+    }
+}

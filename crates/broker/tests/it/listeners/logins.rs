@@ -57,7 +57,10 @@ async fn security_34_wrong_settings_prevent_the_start() {
         (ADA.0, "ScramLoginModule required;", "PLAIN needs the PlainLoginModule"),
         ("listeners", "localhost:9092", "expected a list such as"),
         ("advertised.listeners", "OTHER://host:1", "no listener is named OTHER"),
-        ("inter.broker.listener.name", "LOGIN", "only brokers can use LOGIN"),
+        ("inter.broker.listener.name", "OTHER", "no listener of a broker has that name"),
+        ("security.inter.broker.protocol", "SSL", "no listener of a broker has that name"),
+        ("controller.listener.names", "LOGIN,PLAINTEXT", "add one for clients"),
+        ("listener.security.protocol.map", "LOGIN:SASL_PLAINTEXT,LOGIN:PLAINTEXT", "two protocols"),
     ] {
         let error = start(&[(name, value)]).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{name}={value}: {error}");
@@ -199,4 +202,29 @@ async fn security_43_token_requests_are_refused_as_in_kafka() {
         assert_eq!(client.call(2, &ExpireDelegationTokenRequest::default()).await.error_code, expected);
         assert_eq!(client.call(2, &DescribeDelegationTokenRequest::default()).await.error_code, expected);
     }
+}
+
+#[tokio::test]
+async fn security_57_controller_listener_has_no_port() {
+    let mut settings = [
+        ("controller.listener.names", "controller"),
+        ("advertised.listeners", "CONTROLLER://controller.example:1,LOGIN://kafka.example:9"),
+        ("listeners", "CONTROLLER://127.0.0.1:0,LOGIN://127.0.0.1:0"),
+        ("inter.broker.listener.name", "LOGIN"),
+        ADA,
+    ];
+    for _ in 0..settings.len() {
+        settings.rotate_left(1);
+        let broker = start(&settings).await.unwrap();
+        assert_eq!((broker.listener_address("CONTROLLER"), &*broker.bootstrap()), (None, "kafka.example:9"));
+        assert_eq!(Client::to(&broker).await.plain("ada", "right").await, ErrorCode::NONE);
+    }
+}
+
+#[tokio::test]
+async fn security_57_listener_needs_a_protocol_also_without_a_map() {
+    let mut config = milena_broker::BrokerConfig::new("unused");
+    config.set("listeners", "SASL_TLS://127.0.0.1:0").unwrap();
+    let error = Broker::start(config).await.unwrap_err().to_string();
+    assert!(error.contains("listener SASL_TLS has no protocol"), "{error}");
 }

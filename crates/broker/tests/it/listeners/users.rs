@@ -125,11 +125,11 @@ async fn security_38_restart_keeps_users_and_decoy_salts() {
 
 #[tokio::test]
 async fn security_55_users_cannot_act_as_brokers() {
-    let broker = start(&[
-        ("listeners", "LOGIN://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,BROKERS://127.0.0.1:0"),
-        ("inter.broker.listener.name", "BROKERS"),
-    ]);
-    let broker = broker.await.unwrap();
+    let mut config =
+        config(&[("listeners", "LOGIN://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,BROKERS://127.0.0.1:0")])
+            .unwrap();
+    config.inter_broker_listener_name = Some("BROKERS".to_owned());
+    let broker = Broker::start(config).await.unwrap();
     for (listener, expected) in [("BROKERS", FAILED), ("LOGIN", ErrorCode::NONE)] {
         let mut client = Client::on(&broker, listener).await;
         let name = format!("broker@{}", client.stream.local_addr().unwrap());
