@@ -139,6 +139,7 @@ impl EmbeddedClusterBuilder {
     }
 
     /// Gives each broker a setting with Kafka's name: see [`BrokerConfig::set`]. [`start`](Self::start) reports an invalid one.
+    /// `log.dirs` has no effect: use [`data_dir`](Self::data_dir).
     pub fn set(mut self, name: &str, value: &str) -> Self {
         let (name, value) = (name.to_owned(), Secret::new(value.to_owned()));
         self.configure.push(Box::new(move |config| config.set(&name, value.expose())));
@@ -192,10 +193,6 @@ impl EmbeddedClusterBuilder {
             );
             return Err(BrokerError::InvalidConfig(reason).into());
         }
-        if self.session_timeout.is_zero() {
-            let reason = "the session timeout is 0, but must be more".to_owned();
-            return Err(BrokerError::InvalidConfig(reason).into());
-        }
         // Before a file is created.
         (1..=self.brokers).try_for_each(|id| self.address(id).map(drop))?;
         let (fs, dir) = self.location();
@@ -215,30 +212,47 @@ impl EmbeddedClusterBuilder {
         let store =
             RegistryStore::new(data_dir.file_system().clone(), data_dir.path(), CLUSTER_REGISTRY_FILE);
         let (reserve, has_data) = (store.reserve().clone(), count_brokers(&**fs, data_dir.path()) > 0);
-        let registry =
-            ClusterRegistry::open(store, RegistryConfig { session_timeout: self.session_timeout })?;
         let host = self
             .advertised_host
             .as_deref()
             .and_then(bare_host)
             .map_or_else(|| self.listen.ip().to_string(), str::to_owned);
         let secured = SecuredSetup::open(&data_dir, self.is_secured, host)?;
-        if let Some(secured) = &secured {
-            secured.create_users(&registry)?;
-        }
         let cluster_secret = SecurityConfig::default().cluster_secret;
         let mut configs = Vec::new();
         for id in 1..=self.brokers {
             let mut config =
                 self.config(id, fs, data_dir.path().join(format!("{BROKER_DIR}{id}")), secured.as_ref())?;
             config.security.cluster_secret = cluster_secret.clone();
-            if secured.is_some() && self.data_dir.is_some() {
+            configs.push(config);
+        }
+        let session_timeout = self.session_timeout_of(&configs[0])?;
+        let registry = ClusterRegistry::open_as(
+            store,
+            RegistryConfig { session_timeout },
+            configs[0].cluster_id.as_deref(),
+        )?;
+        if let Some(secured) = &secured {
+            secured.create_users(&registry)?;
+            for config in configs.iter().filter(|_| self.data_dir.is_some()) {
                 create_private_dir(&config.data_dir)?;
             }
-            configs.push(config);
         }
         apply_remembered_settings(&data_dir, &reserve, has_data, &mut configs)?;
         Ok(PreparedCluster { configs, registry, secured, data_dir })
+    }
+
+    /// Kafka has the session timeout among the settings of a broker.
+    fn session_timeout_of(&self, config: &BrokerConfig) -> Result<Duration, BrokerError> {
+        let set = config.stored.get("broker.session.timeout.ms");
+        let timeout =
+            set.map_or(self.session_timeout, |millis| Duration::from_millis(millis.parse().unwrap_or(0)));
+        if timeout.is_zero() {
+            return Err(BrokerError::InvalidConfig(
+                "broker.session.timeout.ms must be more than 0".to_owned(),
+            ));
+        }
+        Ok(timeout)
     }
 
     /// The file system and the directory of the cluster.
@@ -282,13 +296,17 @@ impl EmbeddedClusterBuilder {
             inter_broker_listener_name: Some(INTERNAL.to_owned()),
             // Use 3, like clusters in production, if there are enough brokers.
             default_replication_factor: self.brokers.min(3).try_into().unwrap_or(3),
-            ..BrokerConfig::new(dir)
+            ..BrokerConfig::new(&dir)
         };
         if let Some(secured) = secured {
             secured.configure(&mut config)?;
         }
         for change in &self.configure {
             change(&mut config)?;
+        }
+        // All brokers get the same `log.dirs`, but each needs its own directory.
+        if config.explicit_settings.contains("log.dirs") {
+            config.data_dir = dir;
         }
         // The setting `listeners` replaces all of them.
         if config.inter_broker_listener() == INTERNAL {

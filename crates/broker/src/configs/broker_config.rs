@@ -68,6 +68,10 @@ settings! {
         /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
         #[doc(hidden)]
         pub explicit_settings: BTreeSet<&'static str> = BTreeSet::new(),
+        /// The names that were set among those that share a field, such as `log.retention.hours`.
+        pub(crate) synonyms: BTreeSet<&'static str> = BTreeSet::new(),
+        /// The id of a new cluster, as in `kafka-storage format`. A data directory with another id is an error. `None`: a random id.
+        pub cluster_id: Option<String> = None,
         /// Defaults of the topic settings.
         pub log: LogConfig = LogConfig::default(),
         /// When to sync appended records.
@@ -108,7 +112,7 @@ settings! {
     /// It is lowered to the number of live brokers, but not below min.insync.replicas.
     "offsets.topic.replication.factor" offsets_topic_replication_factor: i16 = 3, int(1..);
     /// Segment size of __consumer_offsets: small, for fast compaction and loading.
-    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1_048_576..), remembered;
+    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1..), remembered;
     /// Whether topics can be deleted.
     "delete.topic.enable" delete_topics: bool = true, LOWERCASE_BOOLEAN, remembered;
     /// Maximum number of partitions in a response of DescribeTopicPartitions.
@@ -125,16 +129,18 @@ settings! {
     /// Milliseconds between two checks for segments to delete.
     "log.retention.check.interval.ms" retention_check_interval: Duration = Duration::from_mins(5), millis(1..), remembered;
     /// Milliseconds between two checkpoints of the recovery points.
-    "log.flush.offset.checkpoint.interval.ms" flush_offset_checkpoint_interval: Duration = Duration::from_mins(1), millis(1..);
+    "log.flush.offset.checkpoint.interval.ms" flush_offset_checkpoint_interval: Duration = Duration::from_mins(1), millis(0..);
     /// Milliseconds between two checkpoints of the high watermarks.
-    "replica.high.watermark.checkpoint.interval.ms" high_watermark_checkpoint_interval: Duration = Duration::from_secs(5), millis(1..);
+    "replica.high.watermark.checkpoint.interval.ms" high_watermark_checkpoint_interval: Duration = Duration::from_secs(5), millis(0..);
     /// Milliseconds after which the sequence numbers of an idle producer are removed.
     "producer.id.expiration.ms" producer_id_expiration: Duration = Duration::from_hours(24), millis(1..), dynamic, remembered;
     /// Milliseconds between two checks for idle producers.
     "producer.id.expiration.check.interval.ms" producer_id_expiration_check_interval: Duration = Duration::from_mins(10),
         millis(1..), remembered;
     /// Milliseconds between two searches for logs to compact.
-    "log.cleaner.backoff.ms" log_cleaner_backoff: Duration = Duration::from_secs(15), millis(1..), dynamic, remembered;
+    "log.cleaner.backoff.ms" log_cleaner_backoff: Duration = Duration::from_secs(15), millis(0..), dynamic, remembered;
+    /// Whether logs are compacted.
+    "log.cleaner.enable" log_cleaner_enable: bool = true, LOWERCASE_BOOLEAN, remembered;
     /// Milliseconds after which a follower that has not caught up leaves the in-sync replicas.
     "replica.lag.time.max.ms" replica_lag_time_max: Duration = DEFAULT_REPLICA_LAG_TIME_MAX, millis(1..);
     /// How a leader chooses the replica that a consumer reads from.
@@ -306,7 +312,7 @@ settings! {
     ///
     /// When requests have waited for a second, the broker closes the connection of a client that has sent nothing for 250 ms, or less than
     /// 8 MiB per second.
-    "queued.max.request.bytes" queued_max_request_bytes: usize = 256 * 1024 * 1024, long(1..);
+    "queued.max.request.bytes" queued_max_request_bytes: usize = 256 * 1024 * 1024, BYTES_OR_UNLIMITED;
     /// Maximum number of connections of each listener.
     ///
     /// At the limit, a new connection replaces the one that has been idle longest. If none has been idle for a second, the new one waits,
@@ -321,7 +327,7 @@ settings! {
     /// Maximum number of new connections of clients in each second.
     ///
     /// Per broker. Further connections wait.
-    "max.connection.creation.rate" max_connection_creation_rate: u32 = i32::MAX as u32, int(1..), dynamic;
+    "max.connection.creation.rate" max_connection_creation_rate: u32 = i32::MAX as u32, int(0..), dynamic;
     /// Number of windows in which rates are measured.
     ///
     /// An idle client can use the rate of this many windows, less one, without a pause.
@@ -331,11 +337,26 @@ settings! {
     /// Milliseconds after which a silent connection is closed.
     ///
     /// A connection with a pending response stays open.
-    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_mins(10), millis(1..);
+    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_mins(10), MILLIS_OR_NEVER;
     /// Milliseconds after which a failed login is answered.
     "connection.failed.authentication.delay.ms" failed_authentication_delay: Duration = Duration::from_millis(100),
         int(0..=u32::MAX.into()).millis();
 }
+
+const BYTES_OR_UNLIMITED: Custom<usize> = Custom {
+    config_type: ConfigType::Long,
+    parse: |text| {
+        Some(usize::try_from(text.parse::<i64>().ok()?).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX))
+    },
+    format: |bytes| i64::try_from(*bytes).unwrap_or(-1).to_string(),
+    expected: "a whole number, or -1 for no limit",
+};
+const MILLIS_OR_NEVER: Custom<Duration> = Custom {
+    config_type: ConfigType::Long,
+    parse: |text| Some(u64::try_from(text.parse::<i64>().ok()?).map_or(Duration::MAX, Duration::from_millis)),
+    format: |time| i64::try_from(time.as_millis()).unwrap_or(-1).to_string(),
+    expected: "a whole number of milliseconds, or -1 for no limit",
+};
 
 settings! {
     /// The broker's settings for transactions. All brokers of a cluster need the same ones.
@@ -377,7 +398,7 @@ settings! {
     /// min.insync.replicas of __transaction_state, at most the number of its replicas.
     "transaction.state.log.min.isr" state_log_min_isr: i16 = 2, int(1..);
     /// Segment size of __transaction_state.
-    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 = 100 * 1024 * 1024, int(1_048_576..);
+    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
 }
 
 settings! {

@@ -22,9 +22,9 @@ settings! {
     }
 
     /// Shortest allowed session timeout of a group member.
-    "group.min.session.timeout.ms" min_session_timeout: Duration = Duration::from_secs(6), millis(1..);
+    "group.min.session.timeout.ms" min_session_timeout: Duration = Duration::from_secs(6), millis(0..);
     /// Longest allowed session timeout of a group member.
-    "group.max.session.timeout.ms" max_session_timeout: Duration = Duration::from_mins(30), millis(1..);
+    "group.max.session.timeout.ms" max_session_timeout: Duration = Duration::from_mins(30), millis(0..);
     /// Milliseconds that a new group waits for more members.
     ///
     /// Kafka has 3 s, and 0 in the `server.properties` that it ships for development, as here.

@@ -1,11 +1,12 @@
 //! Sets and reads the settings of a [`BrokerConfig`] by name, also while the broker runs (KIP-226). Kafka: `DynamicBrokerConfig`.
 
-use milena_settings::{Row, Settings as _, Value};
+use milena_settings::form::list_items;
+use milena_settings::{ConfigType, Row, Settings as _, Value};
 use milena_storage::LogConfig;
 
 use super::broker_config::{BrokerConfig, ThrottleConfig};
 use super::dynamic_settings::SettingValues;
-use super::security_config::split_listener_prefix;
+use super::security_config::{is_secret_setting, split_listener_prefix};
 use super::share_config::ShareConfig;
 use super::stored_settings::{SettingScope, invalid_value};
 use super::topic_config::log_row;
@@ -18,6 +19,17 @@ const TOPIC_SETTINGS_WITH_UNITS: &[(&str, &str, i64)] = &[
     ("log.retention.minutes", "log.retention.ms", 60_000),
     ("log.retention.hours", "log.retention.ms", 3_600_000),
 ];
+/// Names that set the same field. As in Kafka, the first one that is set counts, whatever their order.
+const SYNONYMS: [&[&str]; 5] = [
+    &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
+    &["log.roll.ms", "log.roll.hours"],
+    &["log.roll.jitter.ms", "log.roll.jitter.hours"],
+    &["log.dirs", "log.dir"],
+    &["node.id", "broker.id"],
+];
+/// An unknown name with a word that starts like one of these may be a misspelled security setting, or one of a plug-in.
+const SECURITY_WORDS: [&str; 11] =
+    ["acl", "auth", "jaas", "listener", "policy", "principal", "sasl", "security", "ssl", "super", "tls"];
 const THREAD_POOLS: [&str; 6] = [
     "background.threads",
     "log.cleaner.threads",
@@ -77,7 +89,7 @@ impl UpdateMode {
 
 impl BrokerConfig {
     /// Sets a value as in Kafka's `server.properties`, for example `num.partitions`, or `log.segment.bytes` for the default of
-    /// `segment.bytes`.
+    /// `segment.bytes`. The order of different settings does not matter: the start checks whether they fit together.
     ///
     /// ```
     /// # fn main() -> Result<(), milena_broker::BrokerError> {
@@ -91,21 +103,75 @@ impl BrokerConfig {
     /// # Errors
     /// [`BrokerError::InvalidConfig`] for an unknown setting or an invalid value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), BrokerError> {
-        if self.set_listeners(name, value)? || self.security.set(name, value)? {
-            return Ok(());
+        if self.set_if_known(name, value)? { Ok(()) } else { Err(unknown_setting(name)) }
+    }
+
+    /// Like [`set`](Self::set), but returns false for an unknown name. Kafka ignores these in its file.
+    ///
+    /// # Errors
+    /// [`BrokerError::InvalidConfig`] for an invalid value, and for an unknown name that looks like a security setting.
+    pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
+        let is_boolean =
+            self.describe(name).is_some_and(|(_, value)| value.config_type == ConfigType::Boolean);
+        let lowercase = (is_boolean || name.contains(".allow.unverified.")).then(|| value.to_lowercase());
+        let value = lowercase.as_deref().unwrap_or(value);
+        let is_known = if self.record_synonym(name) {
+            self.apply(name, value)?
+        } else {
+            self.clone().apply(name, value)?
+        };
+        let own_name = split_listener_prefix(name).map_or(name, |(_, rest)| rest).to_lowercase();
+        let is_for_security = |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
+        if !is_known && own_name.split(['.', '_', '-']).any(is_for_security) {
+            return Err(BrokerError::InvalidConfig(format!(
+                "unknown broker setting `{name}`: it looks like a security setting, so correct it or leave it out"
+            )));
         }
-        if let Some(checked) = SettingScope::Broker.check(name, value) {
+        Ok(is_known)
+    }
+
+    /// Returns false if a stronger name of the same field was set before.
+    fn record_synonym(&mut self, name: &str) -> bool {
+        for names in SYNONYMS {
+            if let Some(rank) = names.iter().position(|known| *known == name) {
+                self.synonyms.insert(names[rank]);
+                return !names[..rank].iter().any(|stronger| self.synonyms.contains(stronger));
+            }
+        }
+        true
+    }
+
+    /// Returns false for an unknown name.
+    fn apply(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
+        // −1 is Kafka's default, which leaves the id to node.id.
+        if (name, value.trim()) == ("broker.id", "-1")
+            || self.set_listeners(name, value)?
+            || self.security.set(name, value)?
+        {
+            return Ok(true);
+        }
+        if matches!(name, "log.dirs" | "log.dir") {
+            let first = list_items(value).next();
+            self.data_dir = first
+                .ok_or_else(|| BrokerError::InvalidConfig(invalid_value(name, value, "a directory")))?
+                .into();
+            self.explicit_settings.insert("log.dirs");
+            return Ok(true);
+        }
+        // The settings for a broker's own login can have the prefix of a listener and a mechanism.
+        let of_login = split_listener_prefix(name).and_then(|(_, rest)| rest.get(rest.find("sasl.")?..));
+        if let Some(checked) = SettingScope::Broker.check(of_login.unwrap_or(name), value) {
             checked.map_err(BrokerError::InvalidConfig)?;
-            self.stored.insert(name.to_owned(), value.trim().to_owned());
-            return Ok(());
+            let value = if is_secret_setting(name) { "" } else { value.trim() };
+            self.stored.insert(name.to_owned(), value.to_owned());
+            return Ok(true);
         }
-        let (row, outcome) = Self::row(name)
-            .zip(self.set_value(name, value))
-            .or_else(|| self.set_topic_default(name, value))
-            .ok_or_else(|| BrokerError::InvalidConfig(format!("unknown broker setting `{name}`")))?;
+        let known =
+            Self::row(name).zip(self.set_value(name, value)).or_else(|| self.set_topic_default(name, value));
+        let Some((row, outcome)) = known else { return Ok(false) };
         outcome.map_err(|expected| BrokerError::InvalidConfig(invalid_value(name, value, &expected)))?;
         self.explicit_settings.insert(row.broker_name);
-        Ok(())
+        Ok(true)
     }
 
     fn set_topic_default(&mut self, name: &str, value: &str) -> Option<(&'static Row, Result<(), String>)> {
@@ -169,7 +235,10 @@ impl BrokerConfig {
                     )));
                 }
                 UpdateMode::Unknown => {}
-                UpdateMode::ClusterWide | UpdateMode::PerListener => config.set(name, value)?,
+                // Not `set`, which also takes `TRUE`: the users of a dynamic value read its text.
+                UpdateMode::ClusterWide | UpdateMode::PerListener => {
+                    config.apply(name, value)?.then_some(()).ok_or_else(|| unknown_setting(name))?;
+                }
             }
         }
         if config.socket.max_connections.min(config.socket.max_connections_per_ip) == 0 {
@@ -196,10 +265,12 @@ impl BrokerConfig {
     }
 }
 
+fn unknown_setting(name: &str) -> BrokerError {
+    BrokerError::InvalidConfig(format!("unknown broker setting `{name}`"))
+}
+
 #[cfg(test)]
 mod tests {
-    use milena_settings::ConfigType;
-
     use super::*;
     use crate::configs::{ReplicaSelector, STANDARD_AUTHORIZER};
 
@@ -315,15 +386,59 @@ mod tests {
         );
     }
 
-    /// With a smaller value the topic could not be created, and its coordinator would never become available.
     #[test]
-    fn internal_topics_have_the_minimum_of_segment_bytes() {
-        for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"] {
-            let name = format!("{topic}.segment.bytes");
-            let error = config().set(&name, "1048575").unwrap_err().to_string();
-            assert!(error.contains(&name) && error.contains("1048576"), "{error}");
-            config().set(&name, "1048576").unwrap();
+    fn cluster_05_strongest_synonym_counts_in_each_order() {
+        let mut settings = [
+            ("log.retention.hours", "1"),
+            ("log.retention.minutes", "2"),
+            ("log.roll.hours", "3"),
+            ("log.roll.ms", "4"),
+            ("log.dir", "one"),
+            ("log.dirs", "first, second"),
+            ("broker.id", "5"),
+            ("node.id", "6"),
+        ];
+        for _ in 0..2 {
+            let mut config = config();
+            for (name, value) in settings {
+                config.set(name, value).unwrap();
+            }
+            let BrokerConfig { log, data_dir, node_id, .. } = config;
+            assert_eq!(
+                (log.retention_ms, log.segment_ms, data_dir.to_str(), node_id),
+                (120_000, 4, Some("first"), 6)
+            );
+            settings.reverse();
         }
+    }
+
+    #[test]
+    fn security_57_unknown_security_setting_is_not_ignored() {
+        for name in
+            ["zookeeper.connect", "confluent.metrics.enable", "listener.name.sasl_ssl.num.network.threads"]
+        {
+            assert!(!config().set_if_known(name, "1").unwrap(), "{name}");
+        }
+        for name in [
+            "authorizer.class",
+            "super.user",
+            "SSL.client.auth",
+            "listener",
+            "listener.security.protocols",
+            "listener.name.a.plain.sasl.server.callback.handler.class",
+            "confluent.authentication.method",
+        ] {
+            assert!(config().set_if_known(name, "x").is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn secret_without_an_effect_is_not_kept() {
+        let mut config = config();
+        config
+            .set("listener.name.a.oauthbearer.sasl.oauthbearer.client.credentials.client.secret", "MARKER")
+            .unwrap();
+        assert!(!format!("{config:?}").contains("MARKER"));
     }
 
     #[test]

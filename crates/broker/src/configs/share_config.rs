@@ -103,7 +103,7 @@ settings! {
     /// min.insync.replicas of __share_group_state, at most the number of its replicas.
     "share.coordinator.state.topic.min.isr" min_isr: i16 = 2, int(1..);
     /// Segment size of __share_group_state.
-    "share.coordinator.state.topic.segment.bytes" segment_bytes: i32 = 100 * 1024 * 1024, int(1_048_576..);
+    "share.coordinator.state.topic.segment.bytes" segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
     /// Updates of a share partition between two snapshots.
     "share.coordinator.snapshot.update.records.per.snapshot" updates_per_snapshot: usize = 500, int(0..=500);
     /// Milliseconds between two deletions of old records of __share_group_state.

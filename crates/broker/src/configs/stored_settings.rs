@@ -1,7 +1,7 @@
 //! [`StoredSetting`]: Kafka's settings that have no effect here, and [`SettingScope`], which finds the settings of a kind of resource.
 //!
 //! The stored settings tune threads, buffers, KRaft, tiered storage, or streams groups. They are checked and kept as text, so that files
-//! and scripts for Kafka work. Where ignoring a value would mislead, as with a policy class, only the default is accepted.
+//! and scripts for Kafka work. If a setting protects the cluster, such as a policy class, only its default is accepted.
 
 use std::sync::LazyLock;
 
@@ -145,7 +145,7 @@ impl StoredSetting {
             ConfigType::Int | ConfigType::Long => {
                 let limit = if self.config_type == ConfigType::Int { i32::MAX.into() } else { i64::MAX };
                 let (min, max) = self.allowed.split_once("..").unwrap_or_default();
-                let (min, max) = (min.parse().unwrap_or(-limit), max.parse().unwrap_or(limit));
+                let (min, max) = (min.parse().unwrap_or(-limit - 1), max.parse().unwrap_or(limit));
                 (
                     value.parse::<i64>().is_ok_and(|number| (min..=max).contains(&number)),
                     format!("a number from {min} to {max}"),

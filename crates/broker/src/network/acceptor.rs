@@ -296,7 +296,8 @@ impl ListenerContext {
             .configs
             .broker_value("max.connection.creation.rate")
             .unwrap_or(self.config.max_connection_creation_rate);
-        let of_broker = quotas.quota(QuotaType::ConnectionCreation, rate.into(), ());
+        // With 0, Kafka also accepts one connection in each second.
+        let of_broker = quotas.quota(QuotaType::ConnectionCreation, rate.max(1).into(), ());
         if of_broker.record(1.0) > of_broker.burst() {
             sleep(of_broker.throttle_time()).await;
         }

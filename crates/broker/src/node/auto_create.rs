@@ -112,7 +112,8 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         set("cleanup.policy", &"compact");
         transactions.state_log_min_isr
     };
-    set("segment.bytes", &segment_bytes);
+    // Kafka starts with a smaller value, and then cannot create the topic.
+    set("segment.bytes", &segment_bytes.max(1 << 20));
     if name != OFFSETS_TOPIC {
         set("min.insync.replicas", &min_isr.min(topic.replication_factor));
         set("unclean.leader.election.enable", &false);

@@ -101,7 +101,7 @@ impl Drop for Background {
 
 /// A change of `log.cleaner.backoff.ms` counts from the next pause.
 async fn clean_logs(broker: Arc<BrokerContext>) {
-    loop {
+    while broker.config.log_cleaner_enable {
         let dynamic = broker.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
         sleep(
             dynamic.unwrap_or(broker.config.log_cleaner_backoff).clamp(Duration::from_millis(1), MAX_TIMEOUT),

@@ -73,7 +73,11 @@ pub(crate) fn create_context(
                 SINGLE_BROKER_REGISTRY_FILE,
             );
             disk_reserve = store.reserve().clone();
-            Arc::new(ClusterRegistry::open(store, RegistryConfig::default())?)
+            Arc::new(ClusterRegistry::open_as(
+                store,
+                RegistryConfig::default(),
+                config.cluster_id.as_deref(),
+            )?)
         }
     };
     let configs = registry.configs().for_broker(config.node_id);

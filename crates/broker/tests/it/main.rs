@@ -10,6 +10,7 @@ mod fetch_sessions;
 mod full_disk;
 mod groups;
 mod hanging_disk;
+mod kafka_settings;
 mod lifecycle;
 mod listeners;
 mod open_files;

@@ -37,6 +37,7 @@ const BROKER: &[Setting] = &[
     Setting::range("quota.window.num", 1, 20),
     Setting::range("quota.window.size.seconds", 1, 5),
     Setting::not_drawn("replica.lag.time.max.ms", "the plan draws it with the session timeout"),
+    Setting::not_drawn("log.cleaner.enable", "without it, a compacted topic is like one without retention"),
     Setting::not_drawn("node.id", "each broker has its own"),
     Setting::not_drawn("broker.id", "another name of node.id"),
     Setting::not_drawn("broker.rack", "each broker has its own"),

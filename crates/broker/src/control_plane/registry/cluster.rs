@@ -66,18 +66,43 @@ impl fmt::Debug for ClusterRegistry {
 }
 
 impl ClusterRegistry {
-    /// Opens the registry, or creates that of a new cluster. Blocking.
-    pub(crate) fn open(mut store: RegistryStore, config: RegistryConfig) -> Result<Self, BrokerError> {
+    /// Like [`open_as`](Self::open_as), with any cluster id.
+    #[cfg(any(test, feature = "simulation"))]
+    pub(crate) fn open(store: RegistryStore, config: RegistryConfig) -> Result<Self, BrokerError> {
+        Self::open_as(store, config, None)
+    }
+
+    /// Opens the registry, or creates that of a new cluster. It must have `cluster_id`, if there is one. Blocking.
+    pub(crate) fn open_as(
+        mut store: RegistryStore,
+        config: RegistryConfig,
+        cluster_id: Option<&str>,
+    ) -> Result<Self, BrokerError> {
+        // The id is a line of meta.properties.
+        let is_valid =
+            |id: &str| (1..=255).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
+        if !cluster_id.is_none_or(is_valid) {
+            let reason = "invalid cluster id: use 1 to 255 ASCII characters without spaces";
+            return Err(BrokerError::InvalidConfig(reason.to_owned()));
+        }
         let state = match store.load()? {
             Some(state) => state,
             None => {
-                let state = RegistryState::new(random_uuid().to_string());
+                let state =
+                    RegistryState::new(cluster_id.map_or_else(|| random_uuid().to_string(), str::to_owned));
                 // Save the cluster id before a broker uses it.
                 store.create_dir()?;
                 store.save(&state)?;
                 state
             }
         };
+        if let Some(wanted) = cluster_id.filter(|wanted| *wanted != state.cluster.cluster_id) {
+            let found = &state.cluster.cluster_id;
+            let reason = format!(
+                "the cluster id is {wanted}, but the data directory belongs to {found}: use another directory"
+            );
+            return Err(BrokerError::InvalidConfig(reason));
+        }
         let session_timeout = config.session_timeout;
         let configs = SharedConfigs::default();
         configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
