@@ -1,4 +1,5 @@
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -16,6 +17,8 @@ Examples:
   milena broker --memory --topic orders:6          without a directory, and with a topic
   milena broker --host 0.0.0.0 --advertise build7  for clients on other machines, which connect to the host build7
   milena broker -X num.partitions=6 -X log.retention.ms=3600000
+  milena broker config/server.properties           with Kafka's file
+  milena broker --from-env                         with the variables of Kafka's container image
   milena broker --metrics 9404                     with a page for Prometheus
   milena broker --secured                          with TLS, logins and ACLs; clients use .milena/client.properties
   milena broker --brokers 3                        a cluster, at ports 9092 to 9094; see `milena cluster --help`";
@@ -31,6 +34,13 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct BrokerArgs {
+    /// Kafka's server.properties. The options override it. Settings that have no effect here are named in one line, but a security setting
+    /// that cannot be honoured stops the start
+    #[arg(value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+    /// Take settings from the variables of Kafka's container image: CLUSTER_ID, and those like KAFKA_NUM_PARTITIONS. They override FILE
+    #[arg(long)]
+    pub(crate) from_env: bool,
     /// The number of brokers. Each has its own directory and port, and the ids start at 1 [default: the number of brokers in the data
     /// directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
@@ -47,12 +57,13 @@ pub(crate) struct BrokerArgs {
     /// and Java's tools. The directory stays secured. Commands on it without -F and -b use admin.properties
     #[arg(long)]
     pub(crate) secured: bool,
-    /// The port to listen on. With several brokers: the first port. 0 lets the system choose
-    #[arg(short, long, value_name = "PORT", default_value_t = 9092)]
-    pub(crate) port: u16,
-    /// The address to listen on, such as 0.0.0.0 or ::1
-    #[arg(long, value_name = "HOST", default_value = "127.0.0.1", value_parser = host)]
-    pub(crate) host: String,
+    /// The port to listen on. With several brokers: the first port. With `listeners`: the port of the first listener. 0 lets the system
+    /// choose all ports [default: 9092]
+    #[arg(short, long, value_name = "PORT")]
+    pub(crate) port: Option<u16>,
+    /// The address to listen on, such as 0.0.0.0 or ::1. With `listeners`: the address of all listeners [default: 127.0.0.1]
+    #[arg(long, value_name = "HOST", value_parser = host)]
+    pub(crate) host: Option<String>,
     /// The host name that clients connect to [default: the one of --host, or localhost if the broker listens on all addresses]
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub(crate) advertise: Option<String>,
@@ -76,7 +87,7 @@ impl BrokerArgs {
     /// The advertised host, if it differs from the listen address.
     pub(crate) fn advertised_host(&self, bind: SocketAddr) -> Option<String> {
         let everywhere = bind.ip().is_unspecified().then(|| "localhost".to_owned());
-        let named = self.host.parse::<std::net::IpAddr>().is_err().then(|| self.host.clone());
+        let named = self.host.clone().filter(|host| host.parse::<std::net::IpAddr>().is_err());
         self.advertise.clone().or(everywhere).or(named)
     }
 }

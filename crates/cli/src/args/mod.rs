@@ -83,6 +83,7 @@ impl Cli {
         let is_said = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
         cli.global.is_bootstrap_explicit = is_said;
         let is_data_explicit = matches.value_source("data") == Some(ValueSource::CommandLine);
+        cli.global.is_data_explicit = is_data_explicit;
         if !is_said
             && (is_data_explicit
                 || matches!(cli.command, Command::Incident(IncidentArgs { fault: None, .. })))
@@ -153,6 +154,9 @@ pub(crate) struct Global {
     /// The data directory of the embedded broker. Not used with the brokers of -b or -F. The option overrides MILENA_BOOTSTRAP
     #[arg(long, global = true, env = "MILENA_DATA", default_value = data_dir::DEFAULT, value_name = "DIR")]
     pub(crate) data: PathBuf,
+    /// Whether `data` is from the command line. Only then it overrides log.dirs of a broker.
+    #[arg(skip)]
+    pub(crate) is_data_explicit: bool,
     /// Log more to standard error. For details set RUST_LOG, for example RUST_LOG=milena=debug
     #[arg(short, long, global = true)]
     pub(crate) verbose: bool,

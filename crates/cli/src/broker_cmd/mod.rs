@@ -1,7 +1,9 @@
 //! `milena broker`: runs a broker until it is stopped. The module `several` runs a cluster.
 
+mod image_variables;
 mod metrics_page;
 mod pushed_metrics;
+mod setup;
 mod several;
 
 use std::io::{self, IsTerminal as _, Write as _};
@@ -9,12 +11,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
-use milena_broker::{
-    Broker, BrokerConfig, BrokerError, DEFAULT_LISTENER, DataDirState, EmbeddedCluster, ListenerConfig,
-};
+use milena_broker::{Broker, BrokerConfig, BrokerError, DEFAULT_LISTENER, DataDirState, EmbeddedCluster};
 use milena_protocol::ErrorCode;
 
 use self::metrics_page::MetricsPage;
+use self::setup::BrokerSetup;
 use crate::args::{BrokerArgs, Global, TopicSpec};
 use crate::cluster::Lent;
 use crate::output::Sink;
@@ -23,16 +24,19 @@ use crate::{Outcome, data_dir, say, usage_error};
 
 pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
+    let mut setup = BrokerSetup::read(global, args).await?;
+    let mut global = global.clone();
+    global.data = setup.dir();
     if !args.memory {
         data_dir::refuse_links(&global.data)?;
     }
     let page = MetricsPage::bind(args).await?;
+    setup.config.telemetry_receiver = page.receiver();
     let in_directory = || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
     if let Some(brokers) = args.brokers.or_else(in_directory).or(args.secured.then_some(1)) {
-        return several::run(global, args, brokers, &stop, &page).await;
+        return several::run(&global, args, setup, brokers, &stop, &page).await;
     }
-    let mut config = config(&global.data, args).await?;
-    config.telemetry_receiver = page.receiver();
+    let config = setup.config.clone();
     try_ports(&global.data, config.listeners.iter().map(|listener| listener.bind))?;
     let is_secured = config.is_secured();
     let broker = tokio::select! {
@@ -41,6 +45,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
         // The exit code is the same as for a later stop.
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
+    setup.report_ignored();
     Lent::forget(&global.data);
     data_dir::mark_secured(&global.data, is_secured)?;
     let mut out = Sink::stdout();
@@ -58,27 +63,6 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     }
     printed?;
     Ok(Outcome::Done)
-}
-
-async fn config(dir: &Path, args: &BrokerArgs) -> anyhow::Result<BrokerConfig> {
-    let mut config = BrokerConfig::new(dir);
-    config.fsync = args.fsync;
-    let bind = resolve(&args.host, args.port).await?;
-    let mut listener = ListenerConfig::loopback(args.port);
-    listener.bind = bind;
-    listener.advertised_host = args.advertised_host(bind);
-    config.listeners = vec![listener];
-    for property in &args.properties {
-        config.set(&property.key, &property.value).map_err(usage_error)?;
-    }
-    Ok(config)
-}
-
-async fn resolve(host: &str, port: u16) -> anyhow::Result<SocketAddr> {
-    let mut addresses = tokio::net::lookup_host((host, port))
-        .await
-        .with_context(|| format!("--host {host} cannot be resolved: name an address of this machine"))?;
-    addresses.next().ok_or_else(|| anyhow!("--host {host} has no address: name an address of this machine"))
 }
 
 /// Checks that the ports are free before anything is written, so that a failed start leaves no files behind. Skips the check if brokers

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use milena_broker::{BrokerConfig, BrokerError, ClusterError, EmbeddedCluster};
+use milena_broker::{BrokerError, ClusterError, EmbeddedCluster};
 use milena_protocol::ErrorCode;
 use tokio::runtime::Handle;
 
-use super::{MetricsPage, counts, port_error, resolve, topic_error, try_ports};
+use super::{BrokerSetup, MetricsPage, counts, port_error, topic_error, try_ports};
 use crate::args::{BrokerArgs, Global};
 use crate::cluster::Lent;
 use crate::cluster_cmd::ControlServer;
@@ -18,12 +18,10 @@ use crate::output::Sink;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
 
-/// A setting of the cluster, not of a single broker.
-const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
-
 pub(super) async fn run(
     global: &Global,
     args: &BrokerArgs,
+    setup: BrokerSetup,
     brokers: i32,
     stop: &Stop,
     page: &MetricsPage,
@@ -35,7 +33,7 @@ pub(super) async fn run(
         ));
     }
     let cluster = tokio::select! {
-        started = start(global, args, brokers, page) => Arc::new(started?),
+        started = start(global, args, setup, brokers) => Arc::new(started?),
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
     let control = if args.memory {
@@ -73,62 +71,26 @@ pub(super) async fn run(
 async fn start(
     global: &Global,
     args: &BrokerArgs,
+    mut setup: BrokerSetup,
     brokers: i32,
-    page: &MetricsPage,
 ) -> anyhow::Result<EmbeddedCluster> {
-    let first = resolve(&args.host, args.port).await?;
-    let mut builder = EmbeddedCluster::builder().runtime(Handle::current()).brokers(brokers).listen(first);
+    let mut builder =
+        setup.configure(EmbeddedCluster::builder().runtime(Handle::current()), args, brokers)?;
     if !args.memory {
         builder = builder.data_dir(&global.data);
-    }
-    if let Some(host) = args.advertised_host(first) {
-        builder = builder.advertised_host(host);
     }
     if args.secured {
         builder = builder.secured();
     }
-    let has_listeners = args.properties.iter().any(|property| property.key == "listeners");
-    let mut unused = BrokerConfig::new(&global.data);
-    for property in &args.properties {
-        let (key, value) = (&property.key, &property.value);
-        match key.as_str() {
-            SESSION_TIMEOUT => {
-                let millis = value.parse().ok().filter(|millis| *millis > 0).map(Duration::from_millis);
-                let expected = || usage_error(format!("`{key}={value}`: expected milliseconds, 1 or more"));
-                builder = builder.session_timeout(millis.ok_or_else(expected)?);
-            }
-            "node.id" | "broker.id" => {
-                return Err(usage_error(format!("`{key}`: with --brokers they are numbered from 1")));
-            }
-            "advertised.listeners" if !has_listeners => {
-                return Err(usage_error(format!(
-                    "`{key}` needs `listeners`: set that first, or use --advertise"
-                )));
-            }
-            _ => unused.set(key, value).map_err(usage_error)?,
-        }
-    }
+    let first = setup.addresses.first;
     // With port 0 the system chooses all ports. If there are not enough ports after the first one, the cluster reports it.
     let port_of =
         |further: i32| Some(first.port()).filter(|port| *port != 0)?.checked_add(further.try_into().ok()?);
     let port = |further| port_of(further).map(|port| SocketAddr::new(first.ip(), port));
-    if !has_listeners && !args.memory {
+    if !setup.addresses.has_listeners && !args.memory {
         try_ports(&global.data, (0..brokers).map_while(port))?;
     }
-    let (fsync, settings) = (args.fsync, args.properties.clone());
-    let receiver = page.receiver();
-    let configure = move |config: &mut BrokerConfig| {
-        config.fsync = fsync;
-        config.telemetry_receiver.clone_from(&receiver);
-        for property in settings.iter().filter(|property| property.key != SESSION_TIMEOUT) {
-            // Ignore the result: the setting was already checked above.
-            let _ = config.set(&property.key, &property.value);
-        }
-        if has_listeners {
-            shift_ports(config);
-        }
-    };
-    let cluster = builder.configure(configure).start().await.map_err(|error| match error {
+    let cluster = builder.start().await.map_err(|error| match error {
         ClusterError::Cluster(BrokerError::InvalidConfig(_))
         | ClusterError::Broker { source: BrokerError::InvalidConfig(_), .. } => usage_error(error),
         ClusterError::Broker { source: BrokerError::Bind { .. }, .. } => port_error(&error),
@@ -145,18 +107,8 @@ async fn start(
             }
         }
     }
+    setup.report_ignored();
     Ok(cluster)
-}
-
-/// Gives broker 2 the ports after those of broker 1, and so on.
-fn shift_ports(config: &mut BrokerConfig) {
-    let further = u16::try_from(config.node_id - 1).unwrap_or(0);
-    for listener in &mut config.listeners {
-        if listener.bind.port() != 0 {
-            listener.bind.set_port(listener.bind.port().saturating_add(further));
-        }
-        listener.advertised_port = listener.advertised_port.map(|port| port.saturating_add(further));
-    }
 }
 
 async fn close(cluster: Arc<EmbeddedCluster>) -> anyhow::Result<()> {

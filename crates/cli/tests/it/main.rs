@@ -11,6 +11,7 @@ mod consume;
 mod copy;
 mod groups;
 mod incident;
+mod kafka_setup;
 mod kcat;
 mod manuals;
 mod mirror;

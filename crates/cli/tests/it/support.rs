@@ -87,7 +87,17 @@ impl Sandbox {
 
     /// Like [`start`](Self::start), with an environment variable such as `NAME=value`.
     pub(crate) fn start_with_variable(&self, variable: &str, args: &[&str]) -> Running {
-        Running::new(self.command("env", &[&[variable, MILENA][..], args].concat()))
+        self.start_with_variables(&[variable], args)
+    }
+
+    /// Like [`start_with_variable`](Self::start_with_variable), with several. Removes the `KAFKA_*` variables of this process.
+    pub(crate) fn start_with_variables(&self, variables: &[&str], args: &[&str]) -> Running {
+        let mut command = self.command("env", &[variables, &[MILENA], args].concat());
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KAFKA_"))
+        {
+            command.env_remove(name);
+        }
+        Running::new(command)
     }
 
     /// Like [`start`](Self::start), but with SIGHUP ignored, as `nohup` does.
@@ -213,8 +223,12 @@ impl Running {
 
     /// Waits for the first line of standard error. Continues to read in the background.
     pub(crate) fn first_error(&mut self) -> String {
-        let stderr = self.child().stderr.take().expect("its errors were not taken before");
-        lines_of(stderr).next().expect("a line")
+        self.error_lines().next().expect("a line")
+    }
+
+    /// The lines of standard error as they arrive. Call it before [`first_line`](Self::first_line), which discards them otherwise.
+    pub(crate) fn error_lines(&mut self) -> impl Iterator<Item = String> + use<> {
+        lines_of(self.child().stderr.take().expect("its errors were not taken before"))
     }
 
     /// Reads this number of bytes from the output, then closes it.
