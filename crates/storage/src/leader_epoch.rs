@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::checkpoint::read_checkpoint;
 use crate::error::{IoContext, Result, StorageError};
-use crate::fs::{SharedFileSystem, write_file_atomically};
+use crate::fs::{SharedFileSystem, StagedFile, write_file_atomically};
 
 /// The checkpoint's file name.
 pub const LEADER_EPOCH_FILE: &str = "leader-epoch-checkpoint";
@@ -154,14 +154,36 @@ impl LeaderEpochCheckpointFile {
             written.flush = flush;
             return Ok(());
         }
-        let mut text = format!("0\n{}\n", entries.len());
-        for EpochEntry { epoch, start_offset } in entries {
-            text.push_str(&format!("{epoch} {start_offset}\n"));
-        }
-        write_file_atomically(&*self.fs, &self.path, text.as_bytes()).at(&self.path)?;
+        write_file_atomically(&*self.fs, &self.path, to_text(entries).as_bytes()).at(&self.path)?;
         *written = FileContent { entries: entries.to_vec(), flush };
         Ok(())
     }
+
+    /// The first half of a [`write`](Self::write) without syncs. Returns `None` if the file has these entries.
+    pub(crate) fn stage(&self, entries: &[EpochEntry], flush: u64) -> Result<Option<StagedFile>> {
+        let mut written = self.written.lock();
+        if *entries == written.entries {
+            written.flush = written.flush.max(flush);
+            return Ok(None);
+        }
+        StagedFile::write(&*self.fs, &self.path, to_text(entries).as_bytes()).at(&self.path).map(Some)
+    }
+
+    /// The second half, for the last flush of a log.
+    pub(crate) fn replace_with(&self, staged: &StagedFile, entries: &[EpochEntry], flush: u64) -> Result<()> {
+        let mut written = self.written.lock();
+        staged.rename(&*self.fs).at(&self.path)?;
+        *written = FileContent { entries: entries.to_vec(), flush };
+        Ok(())
+    }
+}
+
+fn to_text(entries: &[EpochEntry]) -> String {
+    let mut text = format!("0\n{}\n", entries.len());
+    for EpochEntry { epoch, start_offset } in entries {
+        text.push_str(&format!("{epoch} {start_offset}\n"));
+    }
+    text
 }
 
 fn read_entries(fs: &SharedFileSystem, path: &Path) -> Result<Vec<EpochEntry>> {

@@ -1,6 +1,7 @@
 //! [`LogManager`]: a broker's log directory with its lock, its identity, its checkpoints and its logs (Kafka: `LogManager`).
 
 mod changes;
+mod shutdown;
 mod topic_ids;
 
 use std::io::{self, IoSlice};
@@ -17,7 +18,7 @@ use crate::checkpoint::{
 };
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{ErrorKind, IoContext, Result, StorageError};
-use crate::fs::{FileLock, OpenMode, SharedFileSystem, write_file_atomically};
+use crate::fs::{FileLock, OpenMode, SharedFileSystem};
 use crate::log::{CheckpointedOffsets, Cleanable, Log, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX};
@@ -50,6 +51,8 @@ pub struct LogManagerOptions {
     pub producer_id_expiration_ms: i64,
     /// `num.recovery.threads.per.data.dir`: number of logs that are opened at the same time. With 1, logs are also closed one by one.
     pub recovery_threads: usize,
+    /// Number of written logs from which on a shutdown syncs the whole volume, instead of each file.
+    pub volume_sync_logs: usize,
     /// Written to `meta.properties` of a new directory, and compared with those of an existing one.
     pub meta_properties: MetaProperties,
 }
@@ -62,21 +65,17 @@ impl LogManagerOptions {
             fsync: FsyncPolicy::default(),
             producer_id_expiration_ms: PRODUCER_ID_EXPIRATION_MS,
             recovery_threads: DEFAULT_RECOVERY_THREADS,
+            volume_sync_logs: DEFAULT_VOLUME_SYNC_LOGS,
             meta_properties,
         }
-    }
-
-    fn sync_threads(&self) -> usize {
-        if self.recovery_threads > 1 { self.recovery_threads.max(SYNC_THREADS) } else { 1 }
     }
 }
 
 /// Default of `num.recovery.threads.per.data.dir`.
 const DEFAULT_RECOVERY_THREADS: usize = 2;
 
-/// Number of logs that are closed at the same time, unless there is only one recovery thread. Closing mostly waits for syncs, and the disk
-/// can combine concurrent ones.
-const SYNC_THREADS: usize = 16;
+/// A sync of the volume also waits for the data of other programs. For fewer logs, their own syncs take less than a third of a second.
+const DEFAULT_VOLUME_SYNC_LOGS: usize = 256;
 
 /// Written and deleted to check whether a failed directory works again.
 const PROBE_FILE: &str = ".probe";
@@ -524,36 +523,6 @@ impl LogManager {
     #[must_use]
     pub fn read_high_watermarks(&self) -> SortedMap<TopicPartition, i64> {
         self.read_checkpoint(HIGH_WATERMARK_FILE)
-    }
-
-    /// Closes all logs and, if there was no error, writes the clean shutdown file.
-    ///
-    /// # Errors
-    /// The first error. The next start then recovers the logs.
-    pub fn shutdown(&self) -> Result<()> {
-        self.shutdown_in_epoch(None)
-    }
-
-    /// Like [`shutdown`](Self::shutdown), and saves the broker epoch for [`clean_shutdown_epoch`](Self::clean_shutdown_epoch) (KIP-966).
-    ///
-    /// # Errors
-    /// Like [`shutdown`](Self::shutdown).
-    pub fn shutdown_in_epoch(&self, broker_epoch: Option<i64>) -> Result<()> {
-        // Sync the directory once for all logs.
-        let synced = self.fs.sync_dir(&self.dir).at(&self.dir);
-        // Close the other logs even if one fails.
-        let close = |handle: Arc<LogHandle>| {
-            // Wait for a compaction that replaces segments: it changes the size of the log.
-            let _files = handle.change_files();
-            let mut log = handle.log().lock();
-            Ok(log.close_in_synced_dir().map(|()| (handle.topic_partition().clone(), log.to_closed())))
-        };
-        let closed = in_parallel(self.logs(), self.options.sync_threads(), close)?;
-        synced?;
-        let shutdown = CleanShutdown { broker_epoch, logs: closed.into_iter().collect::<Result<_>>()? };
-        self.checkpoint_recovery_points()?;
-        let marker = self.dir.join(CLEAN_SHUTDOWN_FILE);
-        write_file_atomically(&*self.fs, &marker, shutdown.to_text().as_bytes()).at(&marker)
     }
 
     fn log_options(&self) -> LogOptions {

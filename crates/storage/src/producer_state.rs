@@ -12,7 +12,7 @@ use crate::error::{Result, StorageError};
 use crate::transaction_index::AbortedTxn;
 use milena_collections::{SortedMap, SortedSet};
 
-pub(crate) use self::snapshot::{SNAPSHOT_SUFFIX, read_snapshot, write_snapshot};
+pub(crate) use self::snapshot::{SNAPSHOT_SUFFIX, read_snapshot, stage_snapshot, write_snapshot};
 
 /// Number of batches stored for each producer. A producer has at most this many in flight.
 pub const NUM_BATCHES_TO_RETAIN: usize = 5;

@@ -138,7 +138,7 @@ impl SwitchedFileSystem {
 
 impl FileSystem for SwitchedFileSystem {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
-        if mode.creates() && !self.inner.exists(path) {
+        if self.faults.is_slow() && mode.creates() && !self.inner.exists(path) {
             self.faults.delay_operation();
         }
         Ok(Arc::new(SwitchedFile { inner: self.inner.open(path, mode)?, faults: self.faults.clone() }))
@@ -189,11 +189,24 @@ impl FileSystem for SwitchedFileSystem {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>> {
-        self.inner.lock(path)
+        Ok(Box::new(SwitchedLock { inner: self.inner.lock(path)?, faults: self.faults.clone() }))
     }
 
     fn uses_descriptors(&self) -> bool {
         self.inner.uses_descriptors()
+    }
+}
+
+#[derive(Debug)]
+struct SwitchedLock {
+    inner: Box<dyn FileLock>,
+    faults: DiskFaults,
+}
+
+impl FileLock for SwitchedLock {
+    fn sync_volume(&self) -> io::Result<()> {
+        self.faults.before_sync()?;
+        self.inner.sync_volume()
     }
 }
 

@@ -23,7 +23,7 @@ pub enum FsOperation {
     Write(usize),
     /// Change a file's length.
     Truncate,
-    /// Sync a file.
+    /// Sync a file, or the whole volume.
     Sync,
     /// Sync a directory.
     SyncDir,
@@ -323,7 +323,36 @@ impl FileSystem for FaultyFileSystem {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>> {
         self.before(FsOperation::Open, path)?;
-        self.inner.lock(path)
+        let (inner, generation) = (self.inner.lock(path)?, self.state.lock().generation);
+        Ok(Box::new(FaultyLock { fs: self.clone(), path: path.to_owned(), generation, _inner: inner }))
+    }
+}
+
+#[derive(Debug)]
+struct FaultyLock {
+    fs: FaultyFileSystem,
+    path: PathBuf,
+    generation: u64,
+    _inner: Box<dyn FileLock>,
+}
+
+impl FileLock for FaultyLock {
+    fn sync_volume(&self) -> io::Result<()> {
+        if self.fs.state.lock().generation != self.generation {
+            return Err(power_is_off());
+        }
+        self.fs.before_change(FsOperation::Sync, &self.path)?;
+        let mut state = self.fs.state.lock();
+        if state.fail_syncs {
+            return Err(io::Error::other("injected fault: syncfs failed"));
+        }
+        for tracked in state.contents.values_mut() {
+            tracked.durable = read_up_to(&*tracked.file, 0, usize::MAX)?.to_vec();
+        }
+        for operation in std::mem::take(&mut state.pending) {
+            state.durable.apply(&operation);
+        }
+        Ok(())
     }
 }
 

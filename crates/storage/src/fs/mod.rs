@@ -119,7 +119,18 @@ pub trait File: Debug + Send + Sync {
 }
 
 /// A lock that is released on drop.
-pub trait FileLock: Debug + Send + Sync {}
+pub trait FileLock: Debug + Send + Sync {
+    /// Makes all files and directories durable that are on the volume of the locked file, also those of other programs (syncfs).
+    ///
+    /// It is a method of the lock because Linux reports only the write errors since a file was opened.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::Unsupported`] if that is not as safe as a sync of each file. Or any write to the volume has failed since the lock
+    /// was taken. In both cases, a sync of each file shows which ones are durable.
+    fn sync_volume(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
 
 /// Operations on files and directories by path.
 pub trait FileSystem: Debug + Send + Sync {
@@ -282,5 +293,33 @@ pub fn write_copies_atomically(
     match paths.first().and_then(|path| path.parent()) {
         Some(parent) => fs.sync_dir(parent),
         None => Ok(()),
+    }
+}
+
+/// The next content of a file, under a temporary name. It has the steps of [`write_file_atomically`], so that many files can share a sync.
+#[derive(Debug)]
+pub(crate) struct StagedFile {
+    /// The file to replace.
+    pub(crate) path: PathBuf,
+    temporary: PathBuf,
+}
+
+impl StagedFile {
+    pub(crate) fn write(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<Self> {
+        // Not the name of `write_file_atomically`, which a flush may use meanwhile.
+        let mut name = path.as_os_str().to_owned();
+        name.push(".staged.tmp");
+        let staged = Self { path: path.to_owned(), temporary: name.into() };
+        fs.open(&staged.temporary, OpenMode::CreateEmpty)?.write_all_at(&mut [IoSlice::new(content)], 0)?;
+        Ok(staged)
+    }
+
+    pub(crate) fn sync(&self, fs: &dyn FileSystem) -> io::Result<()> {
+        fs.open(&self.temporary, OpenMode::ReadWrite)?.sync_all()
+    }
+
+    /// Replaces the file. The content must be durable before, and the directory needs a sync afterwards.
+    pub(crate) fn rename(&self, fs: &dyn FileSystem) -> io::Result<()> {
+        fs.rename(&self.temporary, &self.path)
     }
 }

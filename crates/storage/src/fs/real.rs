@@ -84,7 +84,7 @@ impl FileSystem for RealFileSystem {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
-            Ok(()) => Ok(Box::new(RealLock { _file: file })),
+            Ok(()) => Ok(Box::new(RealLock(file))),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -139,11 +139,13 @@ impl File for RealFile {
 }
 
 #[derive(Debug)]
-struct RealLock {
-    _file: fs::File,
-}
+struct RealLock(fs::File);
 
-impl FileLock for RealLock {}
+impl FileLock for RealLock {
+    fn sync_volume(&self) -> io::Result<()> {
+        os::sync_volume(&self.0)
+    }
+}
 
 #[cfg(test)]
 #[cfg(unix)]

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use super::Log;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
-use crate::fs::{SharedFileSystem, is_out_of_descriptors, is_transient};
+use crate::fs::{SharedFileSystem, StagedFile, is_out_of_descriptors, is_transient};
 use crate::leader_epoch::{EpochEntry, LeaderEpochCheckpointFile};
-use crate::producer_state::{SNAPSHOT_SUFFIX, write_snapshot};
+use crate::producer_state::{SNAPSHOT_SUFFIX, stage_snapshot, write_snapshot};
 use crate::segment::{LogSegment, segment_file};
 
 /// The files to sync for a flush. [`sync`](Self::sync) needs no lock on the log, so appends continue. Afterwards, pass it to
@@ -48,7 +48,50 @@ impl PendingFlush {
             segment.sync()?;
         }
         self.epochs.write()?;
+        self.sync_dirs()
+    }
+
+    fn sync_dirs(&self) -> Result<()> {
         self.dirs.iter().try_for_each(|dir| self.fs.sync_dir(dir).at(dir))
+    }
+
+    fn has(&self, segment: &Arc<LogSegment>) -> bool {
+        self.segments.iter().any(|own| Arc::ptr_eq(own, segment))
+    }
+}
+
+/// A log that is being closed. The caller runs the methods in their order, and then [`Log::complete_close`]. A sync of the whole volume can
+/// replace each of the two syncs.
+#[derive(Debug)]
+pub(crate) struct PendingClose {
+    flush: PendingFlush,
+    active: Arc<LogSegment>,
+    epochs: Option<StagedFile>,
+    snapshot: Option<StagedFile>,
+    has_older_snapshots: bool,
+}
+
+impl PendingClose {
+    pub(crate) fn sync_files(&self) -> Result<()> {
+        self.flush.segments.iter().try_for_each(|segment| segment.sync())?;
+        // Recovery may start at the snapshot, and then does not rebuild the entries before it.
+        if self.snapshot.is_some() && !self.flush.has(&self.active) {
+            self.active.txn_index.sync()?;
+        }
+        let mut staged = self.epochs.iter().chain(&self.snapshot);
+        staged.try_for_each(|staged| staged.sync(&*self.flush.fs).at(&staged.path))
+    }
+
+    pub(crate) fn rename_files(&self) -> Result<()> {
+        if let Some(staged) = &self.epochs {
+            let PendingEpochs { file, entries, flush } = &self.flush.epochs;
+            file.replace_with(staged, entries, *flush)?;
+        }
+        self.snapshot.iter().try_for_each(|staged| staged.rename(&*self.flush.fs).at(&staged.path))
+    }
+
+    pub(crate) fn sync_dirs(&self) -> Result<()> {
+        self.flush.sync_dirs()
     }
 }
 
@@ -148,33 +191,54 @@ impl Log {
     /// # Errors
     /// Like [`flush`](Self::flush). The caller must not write the clean shutdown file then.
     pub fn close(&mut self) -> Result<()> {
+        let Some(pending) = self.begin_close()? else { return Ok(()) };
+        pending.sync_files()?;
+        pending.rename_files()?;
+        pending.sync_dirs()?;
+        self.complete_close(&pending)
+    }
+
+    /// Stops all appends, and writes what a closed log needs, without a sync. Returns `None` if nothing is left to do.
+    fn begin_close(&mut self) -> Result<Option<PendingClose>> {
         self.check_not_poisoned()?;
         self.poisoned = Some("the log was closed".to_owned());
         self.active.seal()?;
         let end = self.log_end_offset();
         if end == 0 && self.truncations == 0 {
             // The log never had any records.
-            return Ok(());
+            return Ok(None);
         }
-        if self.truncations > 0 {
+        let mut flush = self.pending_flush(end);
+        if self.truncations > 0 && !flush.has(&self.active) {
             // The truncated file may still be longer on disk.
-            self.active.sync()?;
+            flush.segments.push(Arc::clone(&self.active));
         }
-        let mut pending = self.pending_flush(end);
-        if !self.snapshot_offsets()?.contains(&end) {
-            self.take_snapshot()?;
-            // `take_snapshot` has synced the directory.
-            pending.dirs.retain(|dir| *dir != self.dir);
-        }
-        pending.sync()?;
-        self.flush_state.recovery_point = self.flush_state.recovery_point.max(end);
-        Ok(())
+        let snapshots = self.snapshot_offsets()?;
+        let stage = || {
+            stage_snapshot(&*self.fs, &segment_file(&self.dir, end, SNAPSHOT_SUFFIX), &self.producer_state)
+        };
+        let snapshot = (!snapshots.contains(&end)).then(stage).transpose()?;
+        let epochs = flush.epochs.file.stage(&flush.epochs.entries, flush.epochs.flush)?;
+        let has_older_snapshots = snapshot.is_some() && !snapshots.is_empty();
+        Ok(Some(PendingClose {
+            flush,
+            active: Arc::clone(&self.active),
+            epochs,
+            snapshot,
+            has_older_snapshots,
+        }))
     }
 
-    /// Like [`close`](Self::close), if the parent directory is synced already.
-    pub(crate) fn close_in_synced_dir(&mut self) -> Result<()> {
+    /// The first step of [`close`](Self::close), if the parent directory is synced already.
+    pub(crate) fn begin_close_in_synced_dir(&mut self) -> Result<Option<PendingClose>> {
         self.flush_state.parent_synced = true;
-        self.close()
+        self.begin_close()
+    }
+
+    /// The last step of [`close`](Self::close), when all is durable.
+    pub(crate) fn complete_close(&mut self, pending: &PendingClose) -> Result<()> {
+        self.flush_state.recovery_point = self.flush_state.recovery_point.max(pending.flush.up_to);
+        if pending.has_older_snapshots { self.remove_stray_snapshots() } else { Ok(()) }
     }
 
     /// Stops all appends, because another [`Log`] will be opened on the same files.

@@ -29,6 +29,7 @@ use milena_collections::SortedSet;
 
 pub use self::append::LogAppendInfo;
 pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};
+pub(crate) use self::flush::PendingClose;
 pub use self::flush::PendingFlush;
 pub use self::maintenance::CleanedGroup;
 pub use self::reader::{FetchData, LogReader, LogView, TimestampAndOffset};

@@ -11,7 +11,7 @@ use milena_protocol::records::NO_SEQUENCE;
 
 use super::{BatchMetadata, ProducerStateEntry, ProducerStateManager};
 use crate::error::{IoContext, Result, StorageError};
-use crate::fs::{FileSystem, read_file, write_file_atomically};
+use crate::fs::{FileSystem, StagedFile, read_file, write_file_atomically};
 
 /// The file suffix.
 pub(crate) const SNAPSHOT_SUFFIX: &str = "snapshot";
@@ -26,6 +26,15 @@ const MAX_FILE_BYTES: usize = 512 * 1024 * 1024;
 /// Writes and syncs a snapshot.
 pub(crate) fn write_snapshot(fs: &dyn FileSystem, path: &Path, state: &ProducerStateManager) -> Result<()> {
     write_file_atomically(fs, path, &encode(state)).at(path)
+}
+
+/// Writes a snapshot under a temporary name, without a sync.
+pub(crate) fn stage_snapshot(
+    fs: &dyn FileSystem,
+    path: &Path,
+    state: &ProducerStateManager,
+) -> Result<StagedFile> {
+    StagedFile::write(fs, path, &encode(state)).at(path)
 }
 
 /// Reads a snapshot.

@@ -583,3 +583,77 @@ fn roll_during_retention_does_not_fail_appends() {
     });
     assert!(handle.delete_old_segments(NOW, || 60).unwrap() > 3);
 }
+
+/// Three logs with records that are not synced.
+fn unsynced_logs(volume_sync_logs: usize) -> (FaultyFileSystem, LogManager) {
+    let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
+    let options = LogManagerOptions {
+        fsync: FsyncPolicy::Os,
+        recovery_threads: 1,
+        volume_sync_logs,
+        ..manager_options(1)
+    };
+    let manager =
+        LogManager::open(Arc::new(disk.clone()), Path::new("data"), options, |_| LogConfig::default(), NOW)
+            .unwrap();
+    fill(&manager, 3);
+    (disk, manager)
+}
+
+#[test]
+fn log_34_many_logs_are_closed_with_two_syncs() {
+    // Seven more: of the directory, and two for each of the two checkpoints and the marker.
+    for (volume_sync_logs, expected) in [(3, 2 + 7), (4, 3 * 6 + 7)] {
+        let (disk, manager) = unsynced_logs(volume_sync_logs);
+        let syncs = Arc::new(Mutex::new(0));
+        let seen = Arc::clone(&syncs);
+        disk.on_operation(move |operation, _| {
+            *seen.lock().unwrap() += i32::from(matches!(operation, FsOperation::Sync | FsOperation::SyncDir));
+        });
+        manager.shutdown().unwrap();
+        assert_eq!(*syncs.lock().unwrap(), expected);
+    }
+}
+
+#[test]
+fn log_34_marker_of_a_shutdown_comes_after_all_data() {
+    let plans = || (0..4).map(CrashPlan::Torn).chain([CrashPlan::DropUnsynced]);
+    for (volume_sync_logs, plan) in [3, 4].into_iter().flat_map(|logs| plans().map(move |plan| (logs, plan)))
+    {
+        for operations in 0.. {
+            let (disk, first) = unsynced_logs(volume_sync_logs);
+            disk.cut_power_after(operations);
+            let is_done = first.shutdown_in_epoch(Some(1)).is_ok();
+            drop(first);
+            disk.restart(plan).unwrap();
+            let fs: SharedFileSystem = Arc::new(disk);
+            let next = manager(&fs, Path::new("data")).unwrap();
+            let is_clean = next.clean_shutdown_epoch().is_some();
+            assert!(is_clean || !is_done, "{plan:?}");
+            assert!(!is_clean || next.logs().len() == 3, "{plan:?} after {operations}");
+            for handle in next.logs().into_iter().filter(|_| is_clean) {
+                let log = handle.log().lock();
+                assert_eq!((read_all(&log, 1 << 20).len(), log.integrity()), (3, LogIntegrity::Intact));
+                assert!(text(&fs, log.dir().join("leader-epoch-checkpoint")).starts_with("0\n1\n"));
+                assert!(
+                    !read_file(&*fs, &log.dir().join("00000000000000000003.snapshot"), 1_000)
+                        .unwrap()
+                        .is_empty()
+                );
+            }
+            if is_done {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn log_34_failed_sync_of_the_volume_writes_no_marker() {
+    let (disk, manager) = unsynced_logs(3);
+    // Only the syncs for the logs fail, and those of the checkpoints and the marker would work.
+    let switch = disk.clone();
+    disk.on_operation(move |_, path| switch.fail_syncs(path.ends_with(".lock") || path.iter().count() > 2));
+    assert!(manager.shutdown().is_err());
+    assert!(!milena_storage::fs::FileSystem::exists(&disk, Path::new("data/.kafka_cleanshutdown")));
+}

@@ -43,3 +43,23 @@ pub(crate) fn try_allocate(file: &File, len: u64) -> io::Result<bool> {
 pub(crate) fn try_allocate(_file: &File, _len: u64) -> io::Result<bool> {
     Ok(false)
 }
+
+/// Calls syncfs where it is as safe as fsync: Linux reports its errors since 5.8, and FUSE or a network may not pass it on to the disk.
+#[cfg(target_os = "linux")]
+pub(crate) fn sync_volume(file: &File) -> io::Result<()> {
+    /// The magic numbers of ext4, XFS and Btrfs.
+    const LOCAL: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease")?;
+    let version: Vec<u32> = release.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
+    // The field is signed on some processors.
+    let magic = i128::from(rustix::fs::fstatfs(file)?.f_type) & 0xffff_ffff;
+    if version[..] < [5, 8][..] || !LOCAL.map(i128::from).contains(&magic) {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    Ok(rustix::fs::syncfs(file)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn sync_volume(_file: &File) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

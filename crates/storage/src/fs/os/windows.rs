@@ -27,3 +27,7 @@ pub(crate) fn write_at(file: &File, parts: &[IoSlice<'_>], offset: u64) -> io::R
 pub(crate) fn try_allocate(_file: &File, _len: u64) -> io::Result<bool> {
     Ok(false)
 }
+
+pub(crate) fn sync_volume(_file: &File) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
