@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use milena_protocol::Uuid;
 
-use super::{LogHandle, LogManager};
+use super::{LogHandle, LogManager, in_parallel};
 use crate::TopicPartition;
 use crate::config::LogConfig;
 use crate::error::{IoContext, Result, StorageError};
 use crate::log::{Log, LogOptions};
 use crate::topic_partition::is_valid_topic_name;
 use milena_collections::{SortedMap, SortedSet};
+
+/// A thread is worth its start if it creates this many logs.
+const LOGS_PER_THREAD: usize = 64;
 
 /// The options for a new log.
 #[derive(Debug, Clone)]
@@ -51,13 +54,13 @@ impl LogManager {
         let new = wanted.iter().filter(|(name, _)| is_new(name));
         let new: Vec<_> = new.filter_map(|(name, new)| Some((name.clone(), new.topic_id?))).collect();
         let prepared = self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new));
-        let opened: SortedMap<_, _> = wanted
-            .into_iter()
-            .map(|(name, new)| {
-                let opened = prepared.clone().and_then(|()| self.get_or_open(&name, new, now_ms));
-                (name, opened)
-            })
-            .collect();
+        let open = |(name, new): (TopicPartition, NewLog)| {
+            let opened = prepared.clone().and_then(|()| self.get_or_open(&name, new, now_ms));
+            Ok((name, opened))
+        };
+        let threads = self.options.recovery_threads.min(new.len() / LOGS_PER_THREAD);
+        let opened: SortedMap<_, _> =
+            in_parallel(wanted.into_iter().collect(), threads, open).into_iter().flatten().collect();
         let mut logs = self.logs.write();
         for handle in opened.values().flatten() {
             logs.insert(handle.topic_partition().clone(), Arc::clone(handle));
