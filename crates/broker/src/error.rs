@@ -79,3 +79,13 @@ impl BrokerError {
         move |source| Self::Io { path: path.into(), source }
     }
 }
+
+/// Shortens an error message for a client. It may repeat a name of the request, and a string of the protocol has at most 32,767 bytes.
+pub(crate) fn shorten_message(mut message: String) -> String {
+    const MAX_BYTES: usize = 4_096;
+    if message.len() > MAX_BYTES {
+        message.truncate(message.floor_char_boundary(MAX_BYTES - "...".len()));
+        message.push_str("...");
+    }
+    message
+}

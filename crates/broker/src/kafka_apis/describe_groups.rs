@@ -71,7 +71,7 @@ fn described(
             described.group_state = "Dead".to_owned();
             if fails_for_unknown {
                 described.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
-                described.error_message = Some(format!("Group {} not found.", described.group_id));
+                described.error_message = Some(format!("Group {:.249} not found.", described.group_id));
             }
         }
         Err(code) => described.error_code = code,

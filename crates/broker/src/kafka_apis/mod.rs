@@ -108,6 +108,7 @@ use self::large_requests::LargeRequests;
 use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::ControllerError;
+use crate::error::shorten_message;
 use crate::faults::journal::{ClientName, Deed, Witness};
 use crate::faults::{ClientActivity, SelectedRequest};
 use crate::network::{ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler};
@@ -489,7 +490,7 @@ fn distinct<T, K: Ord>(asked: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<It
 fn error_fields<T>(result: &Result<T, ControllerError>) -> (ErrorCode, Option<String>) {
     match result {
         Ok(_) => (ErrorCode::NONE, None),
-        Err(error) => (error.code, Some(error.message.clone())),
+        Err(error) => (error.code, Some(shorten_message(error.message.clone()))),
     }
 }
 
@@ -497,7 +498,7 @@ fn error_fields<T>(result: &Result<T, ControllerError>) -> (ErrorCode, Option<St
 fn repeated_topic(name: &str) -> ControllerError {
     ControllerError {
         code: ErrorCode::INVALID_REQUEST,
-        message: format!("The request names the topic {name} more than once."),
+        message: format!("The request names the topic {name:.249} more than once."),
     }
 }
 

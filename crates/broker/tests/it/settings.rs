@@ -175,3 +175,25 @@ async fn admin_28_unknown_topic_setting_has_kafkas_text() {
     assert_eq!(response.error_code, ErrorCode::INVALID_CONFIG);
     assert_eq!(response.error_message.as_deref(), Some("Unknown topic config name: no.such"));
 }
+
+#[tokio::test]
+async fn error_that_repeats_a_very_long_value_is_sent() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path(), &[]).await;
+    broker.create_topic("t", 1, 1).await.unwrap();
+    let mut client = Client::to(&broker).await;
+    for (resource_type, resource_name, name) in
+        [(2, "t", "retention.ms"), (4, "1", "listener.name.a.ssl.protocol")]
+    {
+        let configs = vec![AlterableConfig {
+            name: name.to_owned(),
+            config_operation: 0,
+            value: Some("é".repeat(16_383)),
+        }];
+        let resources =
+            vec![AlterConfigsResource { resource_type, resource_name: resource_name.to_owned(), configs }];
+        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let message = client.call(0, &request).await.responses.remove(0).error_message.unwrap();
+        assert!(message.ends_with("é..."), "{message:.200}");
+    }
+}

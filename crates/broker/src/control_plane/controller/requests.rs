@@ -6,6 +6,7 @@ use milena_protocol::{ErrorCode, Uuid};
 
 use super::ControlStamp;
 use crate::authorizer::Denied;
+use crate::error::shorten_message;
 use crate::metadata_cache::MetadataUpdate;
 use crate::replica_manager::{LeaderAndIsr, StopReplica};
 
@@ -26,7 +27,7 @@ impl From<Denied<'_>> for ControllerError {
 }
 
 pub(crate) fn refuse<T>(code: ErrorCode, message: impl Into<String>) -> Result<T, ControllerError> {
-    Err(ControllerError { code, message: message.into() })
+    Err(ControllerError { code, message: shorten_message(message.into()) })
 }
 
 /// An action that a decision requires. Run the effects in order.

@@ -11,6 +11,7 @@ use crate::coordinator::group::consumer::{
     ConsumerGroup, ConsumerMember, CurrentAssignment, OwnedPartitions,
 };
 use crate::coordinator::group::context::GroupContext;
+use crate::error::shorten_message;
 
 /// The member epoch of a request to join.
 pub(super) const JOIN_EPOCH: i32 = 0;
@@ -89,7 +90,7 @@ pub(super) struct GroupRefusal {
 
 impl GroupRefusal {
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: shorten_message(message.into()) }
     }
 }
 
