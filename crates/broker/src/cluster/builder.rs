@@ -319,8 +319,8 @@ impl EmbeddedClusterBuilder {
             }
         }
         // The login is then one for a listener of clients, which the brokers do not use.
-        let of_kafka = config.kafkas_inter_broker_listener();
-        if of_kafka.is_some_and(|name| config.is_for_clients(&name))
+        let of_kafka = config.declared_listeners.inter_broker();
+        if of_kafka.is_some_and(|name| config.is_for_clients(name))
             || config.declared_listeners.contains(INTERNAL)
         {
             config.security.inter_broker_mechanism = None;

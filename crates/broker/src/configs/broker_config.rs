@@ -1,7 +1,6 @@
 //! [`BrokerConfig`] and its parts for listeners, sockets, transactions and the authorizer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZero;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,15 +13,12 @@ use milena_storage::fs::{OpenFileCache, RealFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, LogConfig};
 
 use super::group_configs::GroupConfig;
-use super::listeners::DeclaredListeners;
+use super::listeners::{DEFAULT_LISTENER, DeclaredListeners, ListenerConfig};
 use super::security_config::SecurityConfig;
 use super::share_config::ShareConfig;
 use super::telemetry_config::TelemetryReceiver;
 use crate::BrokerError;
 use crate::tasks::open_files;
-
-/// The name of the listener, if a broker has only one.
-pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
 
 /// The default of `replica.lag.time.max.ms`.
 pub(crate) const DEFAULT_REPLICA_LAG_TIME_MAX: Duration = Duration::from_secs(30);
@@ -192,7 +188,9 @@ impl BrokerConfig {
         if self.node_id < 0 {
             return invalid(format!("node.id is {}, but must not be negative", self.node_id));
         }
-        self.validate_listener_names().map_err(BrokerError::InvalidConfig)?;
+        self.declared_listeners
+            .validate(&self.listeners, self.inter_broker_listener_name.as_deref())
+            .map_err(BrokerError::InvalidConfig)?;
         if self.listeners.is_empty() {
             return invalid("listeners is empty, but a broker needs at least one".to_owned());
         }
@@ -253,33 +251,6 @@ const REPLICA_SELECTOR: Choice<ReplicaSelector> = one_of(&[
     ("org.apache.kafka.common.replica.LeaderSelector", ReplicaSelector::Leader),
     ("org.apache.kafka.common.replica.RackAwareReplicaSelector", ReplicaSelector::RackAware),
 ]);
-
-/// A listener with its address, and the address that clients connect to.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct ListenerConfig {
-    /// The name, usually in capitals. Clients get only the addresses of the listener that they use.
-    pub name: String,
-    /// The address to listen on. With port 0, the system chooses one.
-    pub bind: SocketAddr,
-    /// The host for clients; an IPv6 address with or without brackets. `None`: the host of `bind`.
-    pub advertised_host: Option<String>,
-    /// The port for clients. `None`: the port of the listener.
-    pub advertised_port: Option<u16>,
-}
-
-impl ListenerConfig {
-    /// The listener [`DEFAULT_LISTENER`] on 127.0.0.1.
-    #[must_use]
-    pub fn loopback(port: u16) -> Self {
-        Self {
-            name: DEFAULT_LISTENER.to_owned(),
-            bind: SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
-            advertised_host: None,
-            advertised_port: None,
-        }
-    }
-}
 
 settings! {
     /// Limits for the connections of a broker.

@@ -1,14 +1,43 @@
-//! [`DeclaredListeners`]: the settings that name listeners. Their order does not matter.
+//! [`ListenerConfig`], and [`DeclaredListeners`]: the settings that name listeners. Their order does not matter.
 
-use std::net::ToSocketAddrs;
+use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 
 use milena_protocol::host_port::bare_host;
 use milena_settings::form::list_items;
 
-use super::broker_config::{BrokerConfig, ListenerConfig};
 use crate::BrokerError;
 
-/// The settings from which [`BrokerConfig::listeners`] results.
+/// The name of the listener, if a broker has only one.
+pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
+
+/// A listener with its address, and the address that clients connect to.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ListenerConfig {
+    /// The name, usually in capitals. Clients get only the addresses of the listener that they use.
+    pub name: String,
+    /// The address to listen on. With port 0, the system chooses one.
+    pub bind: SocketAddr,
+    /// The host for clients; an IPv6 address with or without brackets. `None`: the host of `bind`.
+    pub advertised_host: Option<String>,
+    /// The port for clients. `None`: the port of the listener.
+    pub advertised_port: Option<u16>,
+}
+
+impl ListenerConfig {
+    /// The listener [`DEFAULT_LISTENER`] on 127.0.0.1.
+    #[must_use]
+    pub fn loopback(port: u16) -> Self {
+        Self {
+            name: DEFAULT_LISTENER.to_owned(),
+            bind: SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+            advertised_host: None,
+            advertised_port: None,
+        }
+    }
+}
+
+/// The settings from which the listeners of a broker result.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DeclaredListeners {
     /// `listeners`, if it was set.
@@ -17,6 +46,12 @@ pub(crate) struct DeclaredListeners {
     advertised: Vec<AdvertisedAddress>,
     /// `controller.listener.names`. Kafka serves no clients there, and the controller needs no port here. So these are never opened.
     pub(super) of_controller: Vec<String>,
+    /// Whether `process.roles` has the controller, if it was set.
+    is_controller: Option<bool>,
+    /// `inter.broker.listener.name`.
+    inter_broker_name: Option<String>,
+    /// `security.inter.broker.protocol`, unless it has its default.
+    inter_broker_protocol: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -27,6 +62,45 @@ struct AdvertisedAddress {
 }
 
 impl DeclaredListeners {
+    /// Records one of these settings, and updates `listeners`. Returns true if the setting needs no other place. Blocking if a host name
+    /// must be resolved.
+    pub(super) fn set(
+        &mut self,
+        listeners: &mut Vec<ListenerConfig>,
+        name: &str,
+        value: &str,
+    ) -> Result<bool, BrokerError> {
+        let invalid = |reason: String| BrokerError::InvalidConfig(format!("`{name}={value}`: {reason}"));
+        let as_name = || Some(value.trim().to_uppercase()).filter(|name| !name.is_empty());
+        let mut items = list_items(value);
+        match name {
+            "listeners" => {
+                self.all = Some(items.map(parse_listener).collect::<Result<_, _>>().map_err(invalid)?)
+            }
+            "advertised.listeners" => {
+                self.advertised = items.map(parse_advertised).collect::<Result<_, _>>().map_err(invalid)?;
+            }
+            "controller.listener.names" => self.of_controller = items.map(str::to_uppercase).collect(),
+            "process.roles" => self.is_controller = Some(items.any(|role| role == "controller")),
+            "inter.broker.listener.name" => self.inter_broker_name = as_name(),
+            "security.inter.broker.protocol" => {
+                self.inter_broker_protocol = as_name().filter(|name| name != "PLAINTEXT")
+            }
+            _ => return Ok(false),
+        }
+        if let Some(all) = &self.all {
+            listeners.clone_from(all);
+        }
+        listeners.retain(|listener| !self.of_controller.contains(&listener.name));
+        for address in &self.advertised {
+            if let Some(listener) = listeners.iter_mut().find(|listener| listener.name == address.listener) {
+                listener.advertised_host.clone_from(&address.host);
+                listener.advertised_port = Some(address.port).filter(|port| *port != 0);
+            }
+        }
+        Ok(name.ends_with("listeners"))
+    }
+
     pub(super) fn is_set(&self) -> bool {
         self.all.is_some()
     }
@@ -35,72 +109,40 @@ impl DeclaredListeners {
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.all.iter().flatten().any(|listener| listener.name == name)
     }
-}
-
-impl BrokerConfig {
-    /// Applies one of these settings. Returns false for any other name. Blocking if a host name must be resolved.
-    pub(super) fn set_listeners(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
-        let invalid = |reason: String| BrokerError::InvalidConfig(format!("`{name}={value}`: {reason}"));
-        let declared = &mut self.declared_listeners;
-        match name {
-            "listeners" => {
-                declared.all =
-                    Some(list_items(value).map(parse_listener).collect::<Result<_, _>>().map_err(invalid)?);
-            }
-            "advertised.listeners" => {
-                declared.advertised =
-                    list_items(value).map(parse_advertised).collect::<Result<_, _>>().map_err(invalid)?;
-            }
-            "controller.listener.names" => {
-                declared.of_controller = list_items(value).map(str::to_uppercase).collect();
-                self.stored.insert(name.to_owned(), value.trim().to_owned());
-            }
-            _ => return Ok(false),
-        }
-        if let Some(all) = &declared.all {
-            self.listeners.clone_from(all);
-        }
-        self.listeners.retain(|listener| !declared.of_controller.contains(&listener.name));
-        for address in &declared.advertised {
-            if let Some(listener) =
-                self.listeners.iter_mut().find(|listener| listener.name == address.listener)
-            {
-                listener.advertised_host.clone_from(&address.host);
-                listener.advertised_port = Some(address.port).filter(|port| *port != 0);
-            }
-        }
-        Ok(true)
-    }
 
     /// Returns the listener that Kafka would use between brokers, if a setting names one. Here it serves clients like any other.
-    pub(crate) fn kafkas_inter_broker_listener(&self) -> Option<String> {
-        let by_protocol =
-            || self.stored.get("security.inter.broker.protocol").filter(|name| *name != "PLAINTEXT");
-        self.stored.get("inter.broker.listener.name").or_else(by_protocol).map(|name| name.to_uppercase())
+    pub(crate) fn inter_broker(&self) -> Option<&str> {
+        self.inter_broker_name.as_deref().or(self.inter_broker_protocol.as_deref())
     }
 
-    /// Checks that the names in the settings belong to listeners.
-    pub(super) fn validate_listener_names(&self) -> Result<(), String> {
-        let DeclaredListeners { advertised, of_controller, .. } = &self.declared_listeners;
-        let is_open = |name: &String| self.listeners.iter().any(|listener| listener.name == *name);
-        if self.listeners.is_empty() && !of_controller.is_empty() {
+    /// Checks that the names in the settings belong to `listeners`. `only_for_brokers` is one more name.
+    pub(super) fn validate(
+        &self,
+        listeners: &[ListenerConfig],
+        only_for_brokers: Option<&str>,
+    ) -> Result<(), String> {
+        let is_open = |name: &str| listeners.iter().any(|listener| listener.name == name);
+        if listeners.is_empty() && !self.of_controller.is_empty() {
             return Err("all listeners are in controller.listener.names: add one for clients".to_owned());
         }
-        if let Some(name) = of_controller.iter().find(|name| is_open(name)) {
+        if let Some(name) = self.of_controller.iter().find(|name| is_open(name)) {
             return Err(format!(
                 "listener {name} is in controller.listener.names, so it must not serve clients"
             ));
         }
-        let mut names = advertised.iter().map(|address| &address.listener);
-        if let Some(name) = names.find(|name| !is_open(name) && !of_controller.contains(name)) {
+        // After a typing error, the controller's listener would serve clients. Only a broker without that role does not have it.
+        let has_all =
+            !self.of_controller.is_empty() && self.of_controller.iter().all(|name| self.contains(name));
+        if self.is_set() && self.is_controller.unwrap_or(!self.of_controller.is_empty()) && !has_all {
+            return Err(
+                "controller.listener.names must name the controller's entries of `listeners`".to_owned()
+            );
+        }
+        let mut advertised = self.advertised.iter().map(|address| &address.listener);
+        if let Some(name) = advertised.find(|name| !is_open(name) && !self.of_controller.contains(name)) {
             return Err(format!("advertised.listeners: no listener is named {name}: add it to `listeners`"));
         }
-        match self
-            .kafkas_inter_broker_listener()
-            .iter()
-            .chain(&self.inter_broker_listener_name)
-            .find(|name| !is_open(name))
-        {
+        match self.inter_broker().into_iter().chain(only_for_brokers).find(|name| !is_open(name)) {
             Some(name) => Err(format!(
                 "the listener between brokers is {name}, but no listener of a broker has that name"
             )),

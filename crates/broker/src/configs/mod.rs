@@ -30,6 +30,7 @@ pub use group_configs::{
     BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy, GroupConfig,
 };
 pub(crate) use group_configs::{ConsumerGroupTimes, GroupConfigs, GroupSetting};
+pub use listeners::{DEFAULT_LISTENER, ListenerConfig};
 pub use loggers::on_log_levels;
 pub(crate) use loggers::{LOG_LEVELS, LogLevels};
 pub(crate) use pattern::compile_pattern;

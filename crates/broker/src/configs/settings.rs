@@ -145,7 +145,7 @@ impl BrokerConfig {
     fn apply(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
         // −1 is Kafka's default, which leaves the id to node.id.
         if (name, value.trim()) == ("broker.id", "-1")
-            || self.set_listeners(name, value)?
+            || self.declared_listeners.set(&mut self.listeners, name, value)?
             || self.security.set(name, value)?
         {
             return Ok(true);

@@ -155,9 +155,7 @@ fn listener_settings(broker: &BrokerContext) -> SettingValues {
         (
             "inter.broker.listener.name",
             vec![
-                config
-                    .kafkas_inter_broker_listener()
-                    .unwrap_or_else(|| config.inter_broker_listener().to_owned()),
+                config.declared_listeners.inter_broker().unwrap_or(config.inter_broker_listener()).to_owned(),
             ],
         ),
         ("log.dirs", vec![broker.replica_manager.logs().dir().display().to_string()]),

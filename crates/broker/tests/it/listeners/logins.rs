@@ -59,6 +59,8 @@ async fn security_34_wrong_settings_prevent_the_start() {
         ("advertised.listeners", "OTHER://host:1", "no listener is named OTHER"),
         ("inter.broker.listener.name", "OTHER", "no listener of a broker has that name"),
         ("security.inter.broker.protocol", "SSL", "no listener of a broker has that name"),
+        ("controller.listener.names", "PLAINTXT", "must name the controller's entries"),
+        ("process.roles", "broker,controller", "must name the controller's entries"),
         ("controller.listener.names", "LOGIN,PLAINTEXT", "add one for clients"),
         ("listener.security.protocol.map", "LOGIN:SASL_PLAINTEXT,LOGIN:PLAINTEXT", "two protocols"),
     ] {
