@@ -96,7 +96,9 @@ async fn cluster_05_broker_works_with_the_settings_of_tests() {
 async fn cluster_05_brokers_do_not_share_log_dirs() {
     let builder =
         EmbeddedCluster::builder().brokers(2).session_timeout(SOON).set("log.dirs", "/tmp/kafka-logs");
-    builder.start().await.unwrap().create_topic("t", 1, 2).await.unwrap();
+    let cluster = builder.start().await.unwrap();
+    cluster.create_topic("t", 1, 2).await.unwrap();
+    assert_eq!(cluster.isr("t", 0).len(), 2);
 }
 
 #[tokio::test]

@@ -255,7 +255,7 @@ async fn cluster_02_port_is_free_when_the_drop_returns() {
         let cluster = builder.brokers(1).listen(port.address).start().await.unwrap();
         let _client = tokio::net::TcpStream::connect(port.address).await.unwrap();
         drop(cluster);
-        std::net::TcpListener::bind(port.address).unwrap();
+        assert!(std::net::TcpListener::bind(port.address).is_ok(), "the port is still in use");
     }
 }
 
