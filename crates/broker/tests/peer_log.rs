@@ -119,6 +119,35 @@ fn security_55_both_brokers_log_a_wrong_password() {
     }
 }
 
+#[test]
+fn check_13_black_hole_is_not_logged_as_the_clients_fault() {
+    use milena_broker::{Intercept, InterceptAction};
+    use milena_protocol::ApiKey;
+    use milena_protocol::messages::ApiVersionsRequest;
+    let builder = EmbeddedCluster::builder().brokers(1).session_timeout(support::SOON);
+    let builder = builder.configure(|config| config.socket.write_timeout = Duration::from_millis(20));
+    let (address, written) = warnings_of(&[], async |_, _| {
+        let cluster = builder.runtime(tokio::runtime::Handle::current()).start().await.unwrap();
+        let mut client = Client::connect(cluster.bootstrap().parse().unwrap()).await;
+        let address = client.stream.local_addr().unwrap().to_string();
+        client.call(0, &ApiVersionsRequest::default()).await;
+        let held = cluster
+            .intercept(Intercept::on(ApiKey::Metadata), InterceptAction::delay(support::SOON))
+            .unwrap();
+        let cut = async {
+            cluster.wait("the request", |_| held.hits() == Some(1)).await.unwrap();
+            cluster.black_hole(1).unwrap().keep();
+            drop(held);
+            cluster.wait("the end of the connection", |cluster| cluster.clients().is_empty()).await.unwrap();
+        };
+        tokio::select! {
+            _ = client.metadata(&[]) => panic!("a response has left the black hole"),
+            () = cut => address,
+        }
+    });
+    assert!(!written.concat().contains(&address), "{written:?}");
+}
+
 /// Blocking threads recover and truncate logs, so this test needs the subscriber of the process.
 #[tokio::test]
 async fn replication_72_lost_records_are_a_warning() {

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{ClusterError, EmbeddedCluster, POLL_INTERVAL, WAIT_TIMEOUT, is_unavailable};
 use crate::BrokerError;
-use crate::faults::journal::{JournalPartition, SeenAppend};
+use crate::faults::journal::{JournalPartition, SeenAppend, SeenResponse};
 use crate::metadata_cache::is_internal_topic;
 use crate::replica_manager::{AppendRejection, Appended, LeaderAppend, Partition, PartitionView};
 use crate::tasks::{Clock, MAX_TIMEOUT, blocking};
@@ -200,10 +200,11 @@ impl EmbeddedCluster {
             epochs: led_since..=leader.leader_epoch(),
             acks: -1,
             producer_id: -1,
+            producer_epoch: -1,
             is_transactional: false,
             is_duplicate: false,
             created_at_unix_ms: now_ms,
-            is_acknowledged: false,
+            response: SeenResponse::default(),
         };
         self.journal.record_own_append(id, seen.clone());
         Ok(Some(seen))

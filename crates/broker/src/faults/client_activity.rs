@@ -96,6 +96,16 @@ impl ClientTable {
         client
     }
 
+    /// The client.ids of the connected clients.
+    pub(crate) fn connected_ids(&self) -> Vec<String> {
+        self.clients
+            .lock()
+            .iter()
+            .filter(|(_, client)| is_connected(client))
+            .map(|((id, _), _)| id.clone())
+            .collect()
+    }
+
     /// False until the first call of [`status`](Self::status), so that other clusters do not pay for the measurement.
     pub(crate) fn is_measuring(&self) -> bool {
         self.is_measuring.load(Ordering::Relaxed)

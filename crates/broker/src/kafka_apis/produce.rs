@@ -30,7 +30,7 @@ use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::QuotaType;
 use crate::coordinator::runtime::ProducerInstance;
 use crate::faults::ClientActivity;
-use crate::faults::journal::{Deed, JournalPartition, Receipt, SeenAppend, Witness};
+use crate::faults::journal::{Deed, JournalPartition, Receipt, SeenAppend, SeenResponse, Witness};
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
@@ -310,10 +310,11 @@ impl RequestAppender {
                 epochs: if info.duplicate { 0 } else { *led_since }..=partition.leader_epoch(),
                 acks,
                 producer_id: header.producer_id,
+                producer_epoch: header.producer_epoch,
                 is_transactional: header.attributes.is_transactional(),
                 is_duplicate: info.duplicate,
                 created_at_unix_ms: header.base_timestamp,
-                is_acknowledged: false,
+                response: SeenResponse::default(),
             })),
             Err(rejection) => {
                 let topic = self.broker.metadata_cache.load().topic(topic)?.id;

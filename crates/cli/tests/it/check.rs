@@ -1,5 +1,10 @@
 //! `milena check`, with `milena` itself as the program.
 
+use std::time::Duration;
+
+use milena::Consumer;
+use milena::consumer::OffsetReset;
+use milena_broker::{EmbeddedCluster, NewRecord, Scenario};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde_json::Value;
 
@@ -44,6 +49,54 @@ fn check_16_member_gets_its_feed_and_passes_a_rebalance() {
     assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
     let log = std::fs::read_to_string(sandbox.data().with_file_name("logs/rebalance.log")).unwrap();
     assert!(log.lines().filter(|line| *line == "line").count() >= 3_000, "{text}");
+}
+
+/// The scenario of the library, without a program.
+#[tokio::test]
+async fn check_11_crash_leaves_the_partitions_to_the_other_member() -> anyhow::Result<()> {
+    let cluster = EmbeddedCluster::builder().brokers(1).configure(|config| {
+        config.groups.consumer.heartbeat_interval.min = Duration::from_millis(100);
+        config.groups.consumer.heartbeat_interval.value = Duration::from_millis(100);
+    });
+    let cluster = cluster.start().await?;
+    cluster.create_topic("t", 2, 1).await?;
+    let member = async |id: &str| -> anyhow::Result<()> {
+        let builder = Consumer::builder(cluster.bootstrap()).set("client.id", id).group("g");
+        let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
+        consumer.subscribe(["t"])?;
+        while let Some(records) = consumer.poll().await? {
+            records.iter().for_each(drop);
+            consumer.mark_handled();
+            // A commit can fail in a rebalance. The next one has its offsets.
+            consumer.commit().await.ok();
+        }
+        Ok(())
+    };
+    let feed = async {
+        let mut pace = tokio::time::interval(Duration::from_millis(100));
+        for partition in [0, 1].into_iter().cycle() {
+            pace.tick().await;
+            cluster.produce("t", partition, &[NewRecord::default()]).await?;
+        }
+        anyhow::Ok(())
+    };
+    let test = async {
+        cluster.wait_for_group("g").members(2).await?;
+        tokio::select! {
+            fed = feed => fed?,
+            played = cluster.play(Scenario::ClientCrashes, "t") => assert_eq!(played?.not_tested, None),
+        }
+        let group = cluster.wait_for_group("g").members(1).caught_up().await?;
+        assert_eq!(group.members[0].partitions.len(), 2);
+        cluster.report().await?.assert_clean();
+        anyhow::Ok(())
+    };
+    // The cut member may end with an error.
+    let members = async { tokio::join!(member("a"), member("b")) };
+    tokio::select! {
+        ended = members => panic!("both members have ended: {ended:?}"),
+        tested = test => tested,
+    }
 }
 
 #[test]

@@ -85,7 +85,13 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
         let is_unhindered =
             unhindered_since(facts, member.client, member.seen_at, expired_at.unwrap_or(journal.now))
                 == Some(member.seen_at);
-        member.must_leave && member.has_hung_up && (has_ended || expired_at.is_some()) && is_unhindered
+        // A client whose member was removed learns that with its next request, and then joins with another id.
+        let is_successor = |other: &SeenMember| {
+            (other.client, &other.group) == (member.client, &member.group)
+                && other.first_seen_at > member.seen_at
+        };
+        let is_gone = member.has_hung_up && (has_ended || expired_at.is_some());
+        member.must_leave && is_gone && is_unhindered && !journal.members.iter().any(is_successor)
     };
     let found: SortedMap<_, _> = journal
         .members

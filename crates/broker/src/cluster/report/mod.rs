@@ -90,9 +90,7 @@ impl ReportRequest<'_> {
             return Ok(derive_report(&Facts::default(), vec![gap]));
         };
         let unacknowledged = journal.events.iter().filter_map(|event| match &event.deed {
-            Deed::Append(append) if !append.is_acknowledged && append.acks != 0 => {
-                event.client.map(|_| append.partition.topic)
-            }
+            Deed::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
             _ => None,
         });
         let with_retries: SortedSet<Uuid> = unacknowledged.collect();

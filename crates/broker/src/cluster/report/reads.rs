@@ -249,6 +249,11 @@ fn explain_missing(
         return finding
             .because("No commit has passed them: the program has not handled them yet, or does not commit.");
     }
+    if passed * 2 < missing.len() {
+        return finding.because(format!(
+            "A commit has passed only {passed} of them: the program has not finished the others."
+        ));
+    }
     let fact = format!("A commit has passed {passed} of them.");
     if facts.has_crashed(None, 0, facts.journal.now) {
         let cause = format!(

@@ -71,8 +71,9 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
     for pause in pauses(facts) {
         let (samples, longest) = usual.entry((pause.client, pause.measure)).or_default();
         let overlaps = |fault: &SeenFault| {
+            // After its first success behind a fault, a client may need long for the backlog. That is work, and no stall.
             fault.from <= pause.at
-                && fault.to.is_none_or(|to| to + MIN_STALL >= pause.wanted_at.min(pause.previous_at))
+                && fault.to.is_none_or(|to| pause.previous_at <= to && pause.wanted_at <= to + MIN_STALL)
         };
         if !facts.journal.faults.iter().any(overlaps) {
             (*samples, *longest) = (*samples + 1, (*longest).max(pause.at.saturating_sub(pause.wanted_at)));
@@ -96,6 +97,7 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
         .filter(|((_, measure), stalls)| *measure != Measure::Silence || longest(stalls) > certain * 2);
     let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
     findings.extend(facts.scenarios.iter().filter_map(|played| late_start(facts, played, floor)));
+    findings.extend(facts.scenarios.iter().filter_map(|played| late_first_write(facts, played, floor)));
     for finding in &mut findings {
         finding.fails = limit.is_some_and(|limit| finding.count > limit);
     }
@@ -265,6 +267,27 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
         finding = finding.probably("It probably had records to write: before the fault it wrote steadily.");
     }
     Some(finding)
+}
+
+/// Measures the first write of a program whose first bootstrap address is silent, if its consumer was quicker.
+fn late_first_write(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Option<Finding> {
+    let started_at = played.program_started_ms.filter(|_| played.scenario == Scenario::DeadBootstrapHost)?;
+    let (read, _) = facts.fetches().find(|(event, fetch)| event.at >= started_at && fetch.to > fetch.from)?;
+    let (written, append) =
+        facts.appends().find(|(event, _)| event.at >= started_at && event.client.is_some())?;
+    // Only the record's timestamp shows that the program had something to write.
+    let created_at = Some(facts.time_of(append.created_at_unix_ms)).filter(|at| *at >= started_at)?;
+    let stall =
+        written.at.checked_sub(created_at.max(read.at)).filter(|stall| *stall >= floor.max(USUAL_STARTUP))?;
+    let (name, place) = (facts.name(written.client?), facts.place(append.partition, None, Some(written.at)));
+    let summary = format!("{name} needed {} for its first write, to {place}.", seconds(stall));
+    let finding = Finding::new(FindingKind::Stalled, Some(name), stall, summary);
+    let finding = finding.at(vec![Evidence { from_ms: Some(written.at - stall), ..place }]);
+    Some(
+        finding
+            .probably("It probably waited for the silent bootstrap address.")
+            .mended_by(Remedy::SetupTimeout),
+    )
 }
 
 /// Measures the start of a program whose first bootstrap address is silent.

@@ -13,8 +13,8 @@ use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Sta
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
-    ClientIndex, ClientName, Deed, Hindrance, JournalEvent, JournalPartition, SeenAppend, SeenClient,
-    SeenCommit, SeenFault, SeenFetch, SeenLeader, SeenMember,
+    ClientIndex, ClientName, Deed, Hindrance, JournalEvent, JournalPartition, ResponseFate, SeenAppend,
+    SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse,
 };
 
 const IN: JournalPartition = JournalPartition { topic: Uuid([1; 16]), number: 0 };
@@ -78,10 +78,15 @@ impl History {
             epochs: epoch..=epoch,
             acks: -1,
             producer_id: -1,
+            producer_epoch: 0,
             is_transactional: false,
             is_duplicate: false,
             created_at_unix_ms: now,
-            is_acknowledged: true,
+            response: SeenResponse {
+                fate: ResponseFate::Acknowledged,
+                connection: now as usize,
+                number: now as u64,
+            },
         };
         change(&mut append);
         log.records.extend(offsets.clone().zip(keys.bytes()).map(|(offset, key)| RecordDigest {
@@ -109,7 +114,20 @@ impl History {
     }
 
     fn write(&mut self, keys: &str, acks: i16, is_acknowledged: bool) -> &mut Self {
-        self.append(OUT, keys, |append| (append.acks, append.is_acknowledged) = (acks, is_acknowledged))
+        let fate = match (acks, is_acknowledged) {
+            (0, _) => ResponseFate::Pending,
+            (_, true) => ResponseFate::Acknowledged,
+            (_, false) => ResponseFate::Lost,
+        };
+        self.append(OUT, keys, |append| (append.acks, append.response.fate) = (acks, fate))
+    }
+
+    /// Writes the same record with the same timestamp on this connection.
+    fn write_equal(&mut self, connection: usize, fate: ResponseFate, producer_id: i64) -> &mut Self {
+        self.append(OUT, "a", |append| {
+            append.response = SeenResponse { fate, connection, ..append.response };
+            (append.producer_id, append.created_at_unix_ms) = (producer_id, 1);
+        })
     }
 
     fn begin(&mut self, partition: JournalPartition, keys: &str) -> &mut Self {
@@ -195,6 +213,7 @@ impl History {
         self.0.journal.members.push(SeenMember {
             group,
             client: BILLING,
+            first_seen_at: seen_at,
             seen_at,
             session_timeout_ms,
             must_leave,
@@ -263,6 +282,7 @@ fn check_03_loss_names_offsets_cause_and_setting() {
 
 #[test]
 fn check_04_twice_needs_a_lost_response() {
+    use ResponseFate::{Acknowledged, Failed, Lost, Pending};
     check(&[
         ("retry", |h| h.write("ab", 1, false).write("ab", 1, true), &[(Twice, 2)]),
         (
@@ -270,6 +290,11 @@ fn check_04_twice_needs_a_lost_response() {
             |h| h.write("ab", 1, false).write("a", 1, false).write("bca", 1, true),
             &[(Twice, 3)],
         ),
+        ("after an error", |h| h.write_equal(1, Failed, -1).write_equal(1, Acknowledged, -1), &[(Twice, 1)]),
+        ("new producer id", |h| h.write_equal(1, Lost, 7).write_equal(2, Acknowledged, 8), &[(Twice, 1)]),
+        ("next sequence", |h| h.write_equal(1, Lost, 7).write_equal(2, Acknowledged, 7), &[]),
+        ("response on its way", |h| h.write_equal(1, Pending, -1).write_equal(2, Acknowledged, -1), &[]),
+        ("equal on one connection", |h| h.write_equal(1, Lost, -1).write_equal(1, Lost, -1), &[]),
         ("no retry", |h| h.write("ab", 1, false).write("cd", 1, true), &[]),
         ("equal on purpose", |h| h.write("a", 1, true).write("a", 1, true), &[]),
         (
@@ -341,6 +366,20 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
         ("quick", |h| write_old(h.work(0).dead_host().wait(500)), &[]),
         ("nothing to read", |h| h.work(0).dead_host().wait(30_000).feed("f").fetch(5..6), &[]),
         ("always slow", |h| h.work(20_000).dead_host().wait(30_000).write("f", -1, true), &[]),
+        (
+            "busy with the backlog",
+            |h| {
+                h.work(0)
+                    .fault(Hindrance::AllBrokers, Some(900))
+                    .feed("f")
+                    .feed("g")
+                    .wait(900)
+                    .fetch(5..6)
+                    .wait(9_000)
+                    .fetch(6..7)
+            },
+            &[],
+        ),
         ("no fault", |h| write_old(h.work(0).wait(30_000)), &[]),
         ("outage", |h| write_old(h.work(0).fault(Hindrance::AllBrokers, Some(10_000)).wait(10_500)), &[]),
         (
@@ -352,11 +391,32 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
 }
 
 #[test]
+fn check_07_start_is_compared_with_the_usual_one() {
+    fn start(history: &mut History) -> &mut History {
+        let scenario = Scenario::DeadBootstrapHost;
+        history.0.scenarios.push(PlayedScenario { scenario, program_started_ms: Some(0), ..played(None) });
+        history.0.expected.startup_time = Some(Duration::from_secs(4));
+        history.fault(Hindrance::Brokers(vec![3]), None).feed("a")
+    }
+    check(&[
+        ("as usual", |h| start(h).wait(5_000).fetch(0..1), &[]),
+        ("late", |h| start(h).wait(13_980).fetch(0..1), &[(Stalled, 10_000)]),
+        (
+            "late producer",
+            |h| start(h).fetch(0..1).wait(9_990).append(OUT, "a", |append| append.created_at_unix_ms = 20),
+            &[(Stalled, 10_000)],
+        ),
+        ("late result", |h| start(h).fetch(0..1).wait(9_990).write("a", -1, true), &[]),
+    ]);
+}
+
+#[test]
 fn check_08_left_open_spares_what_a_fault_has_caused() {
     check(&[
         ("no close", |h| h.member(true).end(), &[(LeftOpen, 45_000)]),
         ("expired", |h| h.member(true).wait(46_000), &[(LeftOpen, 45_000)]),
         ("left, static or killed", |h| h.member(false).end(), &[]),
+        ("joined again", |h| h.member(true).member(false).end(), &[]),
         ("between two connections", |h| h.member(true), &[]),
         (
             "expired in a fault",

@@ -1,6 +1,6 @@
 //! The findings about producers: lost records, and records that were written twice.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
 use milena_collections::{SortedMap, SortedSet};
 
@@ -8,7 +8,7 @@ use super::advice::Remedy;
 use super::facts::{Facts, count_of, join_places, name_places};
 use super::logs::RecordDigest;
 use super::types::{Evidence, Finding, FindingKind};
-use crate::faults::journal::{ClientIndex, Deed, JournalEvent, SeenAppend};
+use crate::faults::journal::{ClientIndex, Deed, JournalEvent, ResponseFate, SeenAppend};
 
 #[derive(Default)]
 struct Loss {
@@ -26,7 +26,7 @@ pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
     for event in &facts.journal.events {
         let Some(client) = event.client else { continue };
         let (partition, offsets, records, acks) = match &event.deed {
-            Deed::Append(append) if append.is_acknowledged || append.acks == 0 => {
+            Deed::Append(append) if append.is_acknowledged() || append.acks == 0 => {
                 let Some(log) = facts.logs.get(&append.partition) else { continue };
                 match log.has_kept(append) {
                     Some(false) => {}
@@ -85,7 +85,7 @@ struct Written<'a> {
     event: &'a JournalEvent,
     append: &'a SeenAppend,
     record: &'a RecordDigest,
-    is_acknowledged: bool,
+    is_in_doubt: bool,
 }
 
 /// Finds records that the log has kept without an acknowledgement, and that their client wrote again.
@@ -94,7 +94,7 @@ struct Written<'a> {
 pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
     let acknowledged: SortedSet<_> = facts
         .appends()
-        .filter(|(_, append)| append.is_duplicate && append.is_acknowledged)
+        .filter(|(_, append)| append.is_duplicate && append.is_acknowledged())
         .map(|(_, append)| (append.partition, *append.offsets.start()))
         .collect();
     let mut by_content = HashMap::<_, Vec<Written<'_>>>::new();
@@ -106,12 +106,10 @@ pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
         {
             continue;
         }
-        let is_acknowledged = append.is_acknowledged
-            || append.acks == 0
-            || acknowledged.contains(&(append.partition, offsets.start));
+        let is_in_doubt = append.is_in_doubt() && !acknowledged.contains(&(append.partition, offsets.start));
         for record in log.records_in(offsets) {
             let copies = by_content.entry((client, append.partition.topic, record.content)).or_default();
-            copies.push(Written { event, append, record, is_acknowledged });
+            copies.push(Written { event, append, record, is_in_doubt });
         }
     }
     let mut repeated = SortedMap::<(ClientIndex, bool), Vec<Evidence>>::new();
@@ -137,24 +135,29 @@ pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
 
 /// Returns the copies of one content that repeat an earlier copy without an acknowledgement.
 fn retries<'a>(facts: &Facts, copies: &[Written<'a>]) -> Vec<Written<'a>> {
-    // A client that sends equal records on purpose has acknowledgements for several. Only the timestamp then marks a retry.
-    let is_common = copies.iter().filter(|copy| copy.is_acknowledged).count() > 1
-        || copies.iter().rev().skip(1).any(|copy| copy.is_acknowledged);
-    let mut waiting = HashMap::<Option<i64>, Vec<Written<'a>>>::new();
+    // A client that repeats a record that was not in doubt sends equal records on purpose. Only the timestamp then marks a retry.
+    let is_common = copies.iter().rev().skip(1).any(|copy| !copy.is_in_doubt);
+    let mut waiting = HashMap::<Option<i64>, VecDeque<Written<'a>>>::new();
     let mut retries = Vec::new();
     for copy in copies {
         let originals = waiting.entry(is_common.then_some(copy.record.timestamp)).or_default();
-        // The first one, because the last ones can be in the same batch.
-        if let Some(original) = originals.first().filter(|original| !std::ptr::eq(original.event, copy.event))
+        if let Some(original) = originals.pop_front_if(|original| can_repeat(copy.append, original.append))
+            && !facts.has_crashed(copy.event.client, original.event.at, copy.event.at)
         {
-            if !facts.has_crashed(copy.event.client, original.event.at, copy.event.at) {
-                retries.push(*copy);
-            }
-            originals.remove(0);
+            retries.push(*copy);
         }
-        if !copy.is_acknowledged {
-            originals.push(*copy);
+        if copy.is_in_doubt {
+            originals.push_back(*copy);
         }
     }
     retries
+}
+
+fn can_repeat(copy: &SeenAppend, original: &SeenAppend) -> bool {
+    // The retry of an idempotent producer has the same sequence number, and is not appended.
+    let producer = |append: &SeenAppend| (append.producer_id, append.producer_epoch);
+    let is_next_sequence = copy.producer_id >= 0 && producer(copy) == producer(original);
+    let (first, second) = (original.response, copy.response);
+    let is_after_error = first.fate == ResponseFate::Failed && second.number > first.number;
+    !is_next_sequence && (first.connection != second.connection || is_after_error)
 }

@@ -52,19 +52,24 @@ impl Stage<'_> {
             self.start_program();
             return not_tested("the cluster has only one bootstrap address");
         };
+        // These clients know the other brokers already. The journal may not have seen them yet.
+        let connected = self.cluster.clients.connected_ids();
         let silence = self.cluster.black_hole(first)?;
-        let since = self.kill(first)?;
+        let silent_at = self.now();
+        self.kill(first)?;
         self.wait_for_failover(first).await?;
         self.start_program();
         let has_begun = |status: &JournalStatus| {
             let is_new = |work: &Work| {
-                status.clients.get(work.client.0).is_some_and(|client| client.first_request_at > since)
+                status.clients.get(work.client.0).is_some_and(|client| {
+                    client.first_request_at >= silent_at && !connected.contains(&client.name.id)
+                })
             };
             status.work.iter().any(|work| work.count > 0 && is_new(work))
         };
         if self.until(self.hold.unwrap_or(DEAD_HOST_HOLD).min(self.timeout), has_begun).await {
-            // The program's other clients start in this time.
-            self.wait_for_any_work().await.ok();
+            // The producer of a program can still wait for that address while its consumer works.
+            self.wait_for_work(ANY_WORK, is_write).await.ok();
             return Ok(());
         }
         drop(silence);

@@ -79,16 +79,48 @@ pub(crate) struct SeenAppend {
     pub(crate) acks: i16,
     /// Negative without idempotence.
     pub(crate) producer_id: i64,
+    pub(crate) producer_epoch: i16,
     pub(crate) is_transactional: bool,
     /// The broker had the batch already, and has appended nothing.
     pub(crate) is_duplicate: bool,
     /// The timestamp of the first record.
     pub(crate) created_at_unix_ms: i64,
-    /// Whether a response without an error was written to a connection that the client had not closed.
-    pub(crate) is_acknowledged: bool,
+    pub(crate) response: SeenResponse,
+}
+
+/// The response to an append, at the time of the journal's copy.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SeenResponse {
+    pub(crate) fate: ResponseFate,
+    /// Differs for each connection of the journal.
+    pub(crate) connection: usize,
+    /// Its number on that connection.
+    pub(crate) number: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum ResponseFate {
+    /// It can still come, or the client expects none.
+    #[default]
+    Pending,
+    /// It has no error, and was written to a connection that the client had not closed.
+    Acknowledged,
+    /// It has an error.
+    Failed,
+    /// The connection has ended without it.
+    Lost,
 }
 
 impl SeenAppend {
+    pub(crate) fn is_acknowledged(&self) -> bool {
+        self.response.fate == ResponseFate::Acknowledged
+    }
+
+    /// Whether the client has a reason to send the records again.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        matches!(self.response.fate, ResponseFate::Failed | ResponseFate::Lost)
+    }
+
     pub(crate) fn records(&self) -> u64 {
         self.offsets.end().abs_diff(*self.offsets.start()) + 1
     }
@@ -118,6 +150,7 @@ pub(crate) struct SeenCommit {
 pub(crate) struct SeenMember {
     pub(crate) group: String,
     pub(crate) client: ClientIndex,
+    pub(crate) first_seen_at: Millis,
     pub(crate) seen_at: Millis,
     /// `None` if it joined before the journal started.
     pub(crate) session_timeout_ms: Option<u64>,

@@ -19,8 +19,8 @@ use crate::tasks::Clock;
 pub use self::events::ClientName;
 pub(crate) use self::events::{
     ClientIndex, ClientRole, Coordinated, Deed, Hindrance, JournalCopy, JournalEvent, JournalPartition,
-    JournalStatus, LastCommit, Millis, SeenAppend, SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader,
-    SeenMember, Work,
+    JournalStatus, LastCommit, Millis, ResponseFate, SeenAppend, SeenClient, SeenCommit, SeenFault,
+    SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
 };
 pub(crate) use self::trace::{ConnectionTrace, Receipt};
 
@@ -183,7 +183,7 @@ impl Journal {
         let events = state.events.iter().map(|(event, receipt)| {
             let mut event = event.clone();
             if let (Deed::Append(append), Some(receipt)) = (&mut event.deed, receipt) {
-                append.is_acknowledged = receipt.is_acknowledged();
+                append.response = receipt.response();
             }
             event
         });
@@ -347,17 +347,20 @@ impl Witness {
         must_leave: bool,
     ) {
         let (state, key) = (&mut *self.journal.state.lock(), (shorten(group), shorten(member_id)));
-        let before =
-            state.members.get(&key).map(|(member, _)| (member.session_timeout_ms, member.must_leave));
+        let (before, now) = (state.members.remove(&key).map(|(member, _)| member), self.journal.now());
+        let before = before.as_ref();
         if before.is_none() && !state.has_room(|state| state.members.len()) {
             return;
         }
         let member = SeenMember {
             group: key.0.clone(),
             client: self.client,
-            seen_at: self.journal.now(),
-            session_timeout_ms: session_timeout.map(to_millis).or(before.and_then(|(timeout, _)| timeout)),
-            must_leave: must_leave && before.is_none_or(|(_, must_leave)| must_leave),
+            first_seen_at: before.map_or(now, |member| member.first_seen_at),
+            seen_at: now,
+            session_timeout_ms: session_timeout
+                .map(to_millis)
+                .or(before.and_then(|member| member.session_timeout_ms)),
+            must_leave: must_leave && before.is_none_or(|member| member.must_leave),
             has_hung_up: false,
         };
         state.members.insert(key, (member, Arc::clone(&self.connection)));

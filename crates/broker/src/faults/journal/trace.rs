@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::time::Instant;
 
-use super::events::ClientIndex;
+use super::events::{ClientIndex, ResponseFate, SeenResponse};
 
 /// The part of a connection that the journal keeps.
 #[derive(Debug, Default)]
@@ -62,14 +62,22 @@ impl Receipt {
         self.has_failed.store(true, Ordering::Release);
     }
 
-    pub(super) fn is_acknowledged(&self) -> bool {
-        self.connection.written.load(Ordering::Acquire) > self.response
-            && !self.has_failed.load(Ordering::Acquire)
+    pub(super) fn response(&self) -> SeenResponse {
+        let has_ended = self.connection.end.get().is_some();
+        let is_written = self.connection.written.load(Ordering::Acquire) > self.response;
+        let fate = match (is_written, self.has_failed.load(Ordering::Acquire)) {
+            (true, false) => ResponseFate::Acknowledged,
+            (true, true) => ResponseFate::Failed,
+            (false, _) if has_ended => ResponseFate::Lost,
+            (false, _) => ResponseFate::Pending,
+        };
+        SeenResponse { fate, connection: Arc::as_ptr(&self.connection).addr(), number: self.response }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::ResponseFate::{Acknowledged, Failed, Lost, Pending};
     use super::*;
 
     #[test]
@@ -82,8 +90,12 @@ mod tests {
         });
         receipts[1].fail();
         connection.count_written(3);
+        assert_eq!(receipts[3].response().fate, Pending);
         connection.close(true);
         connection.count_written(1);
-        assert_eq!(receipts.map(|receipt| receipt.is_acknowledged()), [true, false, true, false]);
+        assert_eq!(
+            receipts.map(|receipt| receipt.response().fate),
+            [Acknowledged, Failed, Acknowledged, Lost]
+        );
     }
 }
