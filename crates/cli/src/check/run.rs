@@ -258,6 +258,9 @@ impl Run<'_> {
         let (traffic, early_failure) = (self.cluster.traffic(), self.process.failure());
         let has_ended_early = self.process.has_ended();
         let program_failure = match early_failure {
+            Some(status) if self.scenario == Scenario::DeadBootstrapHost && !traffic.has_clients => {
+                Some(format!("The program failed ({status}) while the first bootstrap address was silent."))
+            }
             Some(status) => Some(format!("The program failed ({status}).")),
             None if has_hung => Some(format!(
                 "The program hangs: it has input left, and did nothing for {:?}.",
@@ -281,12 +284,19 @@ impl Run<'_> {
             notes.push(format!("After SIGTERM the program ended with an error ({status})."));
         }
         sleep(LAST_REQUESTS).await;
-        let report = self.request_report().await?;
+        let mut report = self.request_report().await?;
+        // A scenario takes the end of the program for a lack of traffic.
+        let has_failed_in_fault = program_failure.is_some() && !report.timeline.faults.is_empty();
+        if has_failed_in_fault {
+            report.findings.retain(|finding| finding.kind != FindingKind::NotTested);
+            report.scenarios.iter_mut().for_each(|played| played.not_tested = None);
+            report.verdict = Verdict::Failed;
+        }
         let mut verdict = if program_failure.is_some() { Verdict::Failed } else { report.verdict };
         if !self.feed.is_empty() && self.feed.written() == 0 {
             verdict = verdict.max(Verdict::NotTested);
         }
-        if verdict == Verdict::NotTested || !traffic.has_clients {
+        if verdict == Verdict::NotTested || !(traffic.has_clients || has_failed_in_fault) {
             notes.extend(self.explain_lack_of_traffic(&traffic, has_ended_early, report.duration_ms));
         }
         Ok(ScenarioRun {
