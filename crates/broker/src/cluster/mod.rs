@@ -242,6 +242,17 @@ impl EmbeddedCluster {
         self.secured.as_ref().map(SecuredSetup::ca_pem)
     }
 
+    /// Returns the password of the user `client` or `admin`, if the cluster is [`secured`](EmbeddedClusterBuilder::secured).
+    pub fn password(&self, user: &str) -> Option<&str> {
+        let secured = self.secured.as_ref().filter(|_| [ADMIN, CLIENT].contains(&user))?;
+        Some(secured.password(user).expose())
+    }
+
+    /// Returns the id that clients see in the metadata.
+    pub fn cluster_id(&self) -> String {
+        self.registry.cluster_state().cluster_id.clone()
+    }
+
     fn config_of(&self, user: &str) -> ClientProperties {
         self.secured.as_ref().map_or_else(|| self.address(), |secured| secured.log_in(self.address(), user))
     }
@@ -255,7 +266,7 @@ impl EmbeddedCluster {
         RunningBroker {
             bootstrap: self.bootstrap(),
             pid: std::process::id(),
-            cluster_id: self.registry.cluster_state().cluster_id.clone(),
+            cluster_id: self.cluster_id(),
             node_id: self.members.keys().next().copied().unwrap_or_default(),
         }
     }

@@ -136,7 +136,7 @@ impl SecuredSetup {
         created.map_err(to_broker_error)
     }
 
-    fn password(&self, user: &str) -> &Secret {
+    pub(super) fn password(&self, user: &str) -> &Secret {
         if user == ADMIN { &self.admin_password } else { &self.client_password }
     }
 
