@@ -17,6 +17,7 @@ mod configs;
 mod consume;
 mod data_dir;
 mod groups;
+mod html_report;
 mod incident;
 mod input;
 mod manuals;

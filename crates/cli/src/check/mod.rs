@@ -56,6 +56,9 @@ pub(crate) async fn run(args: CheckArgs) -> anyhow::Result<Outcome> {
     if let Some(path) = &args.json {
         write_report(path, &serde_json::to_string_pretty(&outcome)?)?;
     }
+    if let Some(path) = &args.html {
+        write_report(path, &outcome.to_html())?;
+    }
     Ok(match outcome.exit_code {
         0 => Outcome::Done,
         1 => Outcome::Failed,
@@ -96,7 +99,7 @@ fn plan(args: CheckArgs) -> anyhow::Result<CheckPlan> {
             .with_context(|| format!("cannot create {} for --logs", dir.display()))?;
     }
     // A wrong path must not show only after minutes.
-    for path in [&args.json].into_iter().flatten() {
+    for path in [&args.json, &args.html].into_iter().flatten() {
         let has_dir = path.parent().is_some_and(|dir| dir.as_os_str().is_empty() || dir.is_dir());
         anyhow::ensure!(
             has_dir && !path.is_dir(),

@@ -5,6 +5,8 @@ use std::fmt;
 use milena_broker::{FindingKind, Report, Scenario, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::html_report::{HtmlReport, HtmlRun};
+
 /// The result of all scenarios.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CheckOutcome {
@@ -45,6 +47,22 @@ pub(super) fn exit_code(verdicts: &[Verdict], is_named: bool) -> u8 {
 }
 
 impl CheckOutcome {
+    /// The content of `--html`.
+    pub(super) fn to_html(&self) -> String {
+        let runs = self.runs.iter().map(|run| HtmlRun {
+            name: run.scenario.name(),
+            description: run.scenario.description(),
+            verdict: run.verdict,
+            report: &run.report,
+            notes: &run.notes,
+            program_failure: run.program_failure.as_deref(),
+            output_tail: &run.output_tail,
+        });
+        let (command, summary) = (self.command.join(" "), self.summary());
+        HtmlReport { title: "milena check", command: &command, summary: &summary, runs: runs.collect() }
+            .to_string()
+    }
+
     /// The last line of the text.
     pub(super) fn summary(&self) -> String {
         let count = |verdicts: &[Verdict], name: &str| {

@@ -23,7 +23,8 @@ fn check(sandbox: &Sandbox, options: &str, script: &str) -> (Finished, String) {
 #[test]
 fn check_16_producer_with_acks_1_is_found_out() {
     let sandbox = Sandbox::new();
-    let options = "--topic t:1 --scenario unreplicated-leader-dies --seed 7 --json report.json";
+    let options =
+        "--topic t:1 --scenario unreplicated-leader-dies --seed 7 --json report.json --html report.html";
     let script = "while echo x; do sleep 0.05; done | \"$0\" -b {bootstrap} produce -t t -X acks=1 -X enable.idempotence=false";
     let (finished, text) = check(&sandbox, options, script);
     assert_eq!(finished.status.code(), Some(1), "{text}{}", finished.stderr);
@@ -36,6 +37,11 @@ fn check_16_producer_with_acks_1_is_found_out() {
             .unwrap();
     let finding = &json["runs"][0]["report"]["findings"][0];
     assert_eq!((&finding["kind"], &finding["evidence"][0]["topic"]), (&"lost".into(), &"t".into()), "{text}");
+    let html = std::fs::read_to_string(sandbox.data().with_file_name("report.html")).unwrap();
+    assert!(
+        html.contains(finding["summary"].as_str().unwrap()) && html.contains(r#"class="fault""#),
+        "{html}"
+    );
 }
 
 #[test]
