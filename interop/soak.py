@@ -29,7 +29,7 @@ TOPICS = {
 FAULTS = [
     "kill {0}", "stop {0}", "pause {0}", "black-hole {0}", "partition {0} {1}", "partition-clients {0}", "delay {0} 300",
     "throttle {0} 20000", "disk-full {0}", "slow-disk {0} 100", "clock-skew {0} 20000", "clock-skew {0} -- -20000",
-    "intercept Produce lose-answer --times 3", "intercept EndTxn disconnect --times 3",
+    "intercept Produce lose-response --times 3", "intercept EndTxn disconnect --times 3",
 ]
 
 

@@ -15,6 +15,7 @@ mod cluster_cmd;
 mod cluster_info;
 mod configs;
 mod consume;
+mod control;
 mod data_dir;
 mod groups;
 mod html_report;
@@ -66,10 +67,10 @@ pub(crate) enum Outcome {
     Done,
     /// Some records have failed. The command has printed the reasons.
     Failed,
+    /// The scenarios could not test a client, or evidence is missing.
+    NotTested,
     /// The command was stopped by Ctrl-C, SIGTERM or SIGHUP before it was done.
     Interrupted,
-    /// `milena check` could not test the program.
-    NotTested,
 }
 
 fn main() -> ExitCode {

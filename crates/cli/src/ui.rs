@@ -1,8 +1,9 @@
 //! `milena ui`: finds or starts a cluster, and serves the page of the crate `milena-ui` for it.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +12,16 @@ use std::{env, fs};
 use anyhow::Context as _;
 use milena::properties::ClientKind;
 use milena_broker::{EmbeddedCluster, FsyncPolicy};
-use milena_ui::{AccessConfig, ClusterConfig, ControlSocket, UiServer};
+use milena_control::ControlPort;
+use milena_ui::{AccessConfig, ClusterConfig, ControlAccess, UiServer};
 
 use crate::args::{Global, UiArgs};
 use crate::cluster::Cluster;
-use crate::cluster_cmd::{ControlServer, SocketFiles, short_dir};
+use crate::control::{ControlServer, Executor};
 use crate::output::Sink;
 use crate::settings::{Property, SettingsFile};
 use crate::signals::Stop;
-use crate::{Outcome, data_dir, incident, say, usage_error};
+use crate::{Outcome, data_dir, incident, os, say, usage_error};
 
 const KAFKA_PORT: u16 = 9092;
 /// With --brokers, a replica leaves the ISR and a leader returns after this time. Kafka's defaults do not fit a chart of one minute.
@@ -58,14 +60,16 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         return Err(usage_error("`milena ui --brokers` starts brokers in memory: leave -F out"));
     }
     let cluster = Arc::new(start_in_memory(brokers, args.port).await?);
-    let dir = short_dir().context("cannot create a directory for the control socket")?;
-    let control = ControlServer::start(&dir, &cluster, FsyncPolicy::EveryBatch).inspect_err(|error| {
-        say(&format!("the page has no faults, because there is no control socket: {error}"));
-    });
+    let dir = private_temp_dir().context("cannot create a directory for `milena cluster`")?;
+    let control = ControlServer::start(&dir, Executor::new(&cluster, FsyncPolicy::EveryBatch))
+        .await
+        .inspect_err(|error| {
+            say(&format!("the page has no faults, because there is no control port: {error}"));
+        });
     let config = ClusterConfig {
         description: "embedded · in memory".to_owned(),
         command_options: vec!["-b".to_owned(), cluster.bootstrap()],
-        control: control_socket(&dir),
+        control: control_access(&dir),
         ..clients(&cluster.bootstrap(), &SettingsFile::default(), args)
     };
     let outcome = serve(server, config, args, &stop).await;
@@ -100,7 +104,7 @@ fn existing(global: &Global, args: &UiArgs, cluster: &Cluster) -> ClusterConfig 
     } else {
         config.description = format!("embedded · {}", global.data.display());
         config.command_options = data_option(&global.data);
-        config.control = control_socket(&global.data);
+        config.control = control_access(&global.data);
     }
     if let Some(file) = &global.config_file {
         config.command_options.extend(["-F".to_owned(), file.display().to_string()]);
@@ -123,8 +127,18 @@ fn clients(bootstrap: &str, file: &SettingsFile, args: &UiArgs) -> ClusterConfig
     }
 }
 
-fn control_socket(dir: &Path) -> Option<ControlSocket> {
-    SocketFiles::find(dir).map(|path| ControlSocket { path, command_options: data_option(dir) })
+fn control_access(dir: &Path) -> Option<ControlAccess> {
+    ControlPort::find(dir)
+        .is_ok()
+        .then(|| ControlAccess { dir: dir.to_owned(), command_options: data_option(dir) })
+}
+
+/// Creates a temporary directory that only this user can access.
+fn private_temp_dir() -> io::Result<PathBuf> {
+    let random = RandomState::new().hash_one(std::process::id());
+    let dir = env::temp_dir().join(format!("milena-{random:016x}"));
+    os::create_private_dir(&dir)?;
+    Ok(dir)
 }
 
 fn data_option(dir: &Path) -> Vec<String> {
@@ -147,7 +161,7 @@ async fn serve(
     out.print(|out| writeln!(out, "{link}"))?;
     out.flush()?;
     // Other users can see the arguments of the browser, so a token goes through a private file.
-    let private_dir = (args.open && link.contains("?token=")).then(short_dir).transpose()?;
+    let private_dir = (args.open && link.contains("?token=")).then(private_temp_dir).transpose()?;
     if let Some(dir) = &private_dir {
         let file = dir.join("open.html");
         fs::write(&file, format!(r#"<!doctype html><meta http-equiv="refresh" content="0;url={link}">"#))?;

@@ -46,8 +46,9 @@ interface GroupDetail extends Group {
 interface FaultCommand {
   command: string; broker?: number | null; a?: number; b?: number; one_way?: boolean; ms?: number; bytes_per_second?: number;
   api?: string; action?: string; client_id?: string | null; times?: number | null; for_ms?: number | null;
+  topic?: string | null; share?: number | null; with_brokers?: boolean; scenario?: string; seed?: number | null; hold_ms?: number | null;
 }
-interface Fault extends FaultCommand { id: number; began_at: number; ended_at: number | null }
+interface Fault extends FaultCommand { fault: number; began_at: number; ended_at: number | null }
 interface Effect { role: 'leader' | 'follower' | 'none'; longest_wait_ms: number; failed: number; moved_at: number | null }
 interface EmbeddedBroker { broker: number; address: string; state: string; controller: boolean; leads: number; failed_disk: boolean; faults: string[] }
 type Change = { at: number; partition: number } & ({ kind: 'leaders'; old: number | null; new: number | null } | { kind: 'isr'; old: number[]; new: number[] });
@@ -55,6 +56,8 @@ interface FaultState {
   brokers: EmbeddedBroker[]; faults: Fault[]; effects: Record<number, Effect[]>; bands: { at: number; leader: number | null }[][];
   changes: Change[]; probing: boolean; pinned: boolean; probe_error: string | null; error?: string;
 }
+interface Finding { kind: string; fails: boolean; summary: string; cause: string | null; advice: string | null }
+interface ClusterReport { verdict: string; scenarios: { scenario: string }[]; findings: Finding[]; gaps: string[] }
 interface Waits { at: number; brokers: Record<number, { longest_ms: number; acknowledged: number; failed: number }> }
 interface KafkaClient { client_id: string; library: string; rate: number | null; silence_ms: number | null; total_silence_ms: number | null }
 interface Play {

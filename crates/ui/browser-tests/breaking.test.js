@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { api, breakable, button, download, eventually, expectCount, expectText, field, milena, open, parseLines, rowsOf, shared, timed } from './support.js';
+import { MILENA, api, breakable, button, download, eventually, expectCount, expectText, field, launch, milena, open, parseLines, request, rowsOf, shared, timed } from './support.js';
 
 const stateOf = (page, broker) => rowsOf(page, 'Brokers').nth(broker - 1).locator('td').nth(1);
 const ledBy = (page, broker) => page.locator(`.chart rect.solid.b${broker}:not([rx])`);
@@ -77,7 +77,7 @@ test('ui_14_each_fault_of_the_command_is_on_the_page', async (t) => {
   const commands = [...(await milena(['cluster', '--help'])).split('Options:')[0].matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
   await button(field(page, 'Broker 3'), 'More…').click();
   const offered = await field(page, 'Fault').locator('option').evaluateAll((options) => options.map((option) => option.value));
-  assert.deepEqual([...offered, 'status', 'restart', 'resume', 'join', 'heal', 'help'].sort(), commands.sort());
+  assert.deepEqual([...offered, ...'status restart resume join end heal expire-client play scenarios report start-journal help'.split(' ')].sort(), commands.sort());
   await button(page, 'Break it').click();
   await expectText(stateOf(page, 3), /delayed/);
   await ui.control('clock-skew', 1, 5);
@@ -108,6 +108,22 @@ test('ui_15_fault_ends_without_the_page', async () => {
   await ui.control('delay', 1, 1, '--for', '100ms');
   await eventually(async () => assert.doesNotMatch(await ui.control('status'), /down|delayed/));
   await expectText(rowsOf(await open(ui, 'faults'), 'What happened'), /Broker 3: “killed” has ended/);
+});
+
+test('ui_32_scenario_is_played_and_its_findings_are_shown', async () => {
+  const ui = await breakable();
+  await eventually(() => api(ui, 'topics', { name: 'careless', partitions: 1, replicas: 3 }));
+  const producer = launch(MILENA, ['produce', '-b', ui.bootstrap, '-t', 'careless', '--rate', 50, '-X', 'enable.idempotence=false', '-X', 'client.id=<b>bold']);
+  producer.child.stdin.end(Array.from({ length: 20_000 }, (_, number) => `${number}\n`).join(''));
+  const page = await open(ui, 'faults');
+  await field(page, 'Scenario').selectOption('lost-acknowledgements');
+  await field(page, 'Topic of the scenario').selectOption('careless');
+  await button(page, 'Play').click();
+  await expectText(field(page, 'Findings'), /after lost-acknowledgements[^]*twice<b>bold .* twice[^]*idempotence/);
+  await producer.stop();
+  await expectText(rowsOf(page, 'What happened'), /Scenario lost-acknowledgements has ended/);
+  const refused = await request(ui, '/api/faults', { json: { command: 'records', topic: 'careless' } });
+  assert.match(`${refused.status} ${refused.body}`, /^400 .*only the commands of `milena cluster`/);
 });
 
 test('incident_plays_to_its_table_and_plot', async () => {

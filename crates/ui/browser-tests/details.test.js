@@ -219,7 +219,7 @@ test('full_disk_of_the_only_broker_is_shown', async () => {
   await api(embedded, 'faults', { command: 'disk-full', broker: 1 });
   const producer = launch(MILENA, ['produce', '-t', 'filled', ...command_options]);
   producer.child.stdin.end('too much');
-  // This server has no control socket, so it knows only what the broker answers.
+  // This server has no control port, so it knows only what the broker answers.
   const ui = await startUi(command_options);
   const page = await open(ui, '');
   await expectText(page.locator('h1'), /^A disk of broker 1 is full or has failed. 1 partition cannot be read or written.$/);

@@ -38,8 +38,8 @@ pub struct ClusterConfig {
     pub description: String,
     /// The options with which a `milena` command uses this cluster.
     pub command_options: Vec<String>,
-    /// The control socket, if the cluster is embedded.
-    pub control: Option<ControlSocket>,
+    /// The way to its control port, if the cluster is embedded.
+    pub control: Option<ControlAccess>,
     /// The settings of the admin client, with bootstrap.servers.
     pub admin_settings: Vec<(String, String)>,
     /// The settings of the consumers, with bootstrap.servers.
@@ -48,12 +48,12 @@ pub struct ClusterConfig {
     pub producer_settings: Vec<(String, String)>,
 }
 
-/// The control socket of an embedded cluster.
+/// The way to the control port of an embedded cluster.
 #[derive(Clone, Debug)]
-pub struct ControlSocket {
-    /// The path of the socket.
-    pub path: PathBuf,
-    /// The options with which `milena cluster` uses this socket.
+pub struct ControlAccess {
+    /// The directory that names the port. The port changes when the cluster restarts.
+    pub dir: PathBuf,
+    /// The options with which `milena cluster` uses this port.
     pub command_options: Vec<String>,
 }
 

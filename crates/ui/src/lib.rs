@@ -9,17 +9,15 @@
 mod app;
 mod cluster;
 mod config;
-pub mod control;
 mod faults;
 mod groups;
 mod http;
 mod incident;
-mod os;
 mod records;
 mod server;
 mod settings;
 mod topics;
 
 pub use app::incident::{IncidentPlayer, IncidentProgress};
-pub use config::{AccessConfig, ClusterConfig, ControlSocket};
+pub use config::{AccessConfig, ClusterConfig, ControlAccess};
 pub use server::{RunningUi, UiServer};

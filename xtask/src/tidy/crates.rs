@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 14] = [
+const LAYERS: [(&str, &[&str]); 15] = [
     ("milena-protocol", &[]),
     ("milena-metrics", &[]),
     ("milena-collections", &[]),
@@ -32,9 +32,13 @@ const LAYERS: [(&str, &[&str]); 14] = [
         ],
     ),
     ("milena-incident", &["milena", "milena-broker", "milena-protocol", "milena-ui"]),
-    ("milena-ui", &["milena"]),
+    ("milena-control", &["milena-protocol"]),
+    ("milena-ui", &["milena", "milena-control"]),
     ("milena-rdkafka", &["milena", "milena-broker", "milena-core", "milena-protocol"]),
-    ("milena-cli", &["milena", "milena-ui", "milena-broker", "milena-incident", "milena-protocol"]),
+    (
+        "milena-cli",
+        &["milena", "milena-ui", "milena-broker", "milena-control", "milena-incident", "milena-protocol"],
+    ),
 ];
 
 /// Crates without async runtime and sockets. They must not depend on [`IMPURE`] crates, not even indirectly.

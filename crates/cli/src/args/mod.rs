@@ -30,7 +30,7 @@ use crate::settings::SettingsFile;
 use crate::{data_dir, in_one_line, say, usage_error};
 pub(crate) use broker::BrokerArgs;
 pub(crate) use check::CheckArgs;
-pub(crate) use cluster::{ActionArg, ClusterArgs, ClusterCommand, api as intercepted_api};
+pub(crate) use cluster::ClusterArgs;
 pub(crate) use consume::ConsumeArgs;
 pub(crate) use metadata::MetadataArgs;
 pub(crate) use mirror::MirrorArgs;

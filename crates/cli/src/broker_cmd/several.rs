@@ -1,7 +1,8 @@
 //! `milena broker --brokers N`: a cluster in the foreground.
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use tokio::runtime::Handle;
 use super::{BrokerSetup, MetricsPage, counts, port_error, topic_error, try_ports};
 use crate::args::{BrokerArgs, Global};
 use crate::cluster::Lent;
-use crate::cluster_cmd::ControlServer;
-use crate::output::Sink;
+use crate::control::{ControlServer, Executor, serve_stdio};
+use crate::output::print;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
 
@@ -27,7 +28,7 @@ pub(super) async fn run(
     page: &MetricsPage,
 ) -> anyhow::Result<Outcome> {
     let dir = &global.data;
-    if args.memory && args.secured {
+    if args.memory && args.secured && !args.stdio {
         return Err(usage_error(
             "--secured writes the passwords into the data directory: leave --memory out",
         ));
@@ -36,16 +37,41 @@ pub(super) async fn run(
         started = start(global, args, setup, brokers) => Arc::new(started?),
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
+    let executor = Executor::new(&cluster, args.fsync);
     let control = if args.memory {
         None
     } else {
         Lent::forget(dir);
-        let started = ControlServer::start(dir, &cluster, args.fsync);
-        Some(started.with_context(|| format!("no control socket for the cluster on {}", dir.display()))?)
+        let started = ControlServer::start(dir, Arc::clone(&executor)).await;
+        Some(started.with_context(|| format!("no control port for the cluster on {}", dir.display()))?)
     };
-    let mut out = Sink::stdout();
+    let served = if args.stdio {
+        cluster.start_journal();
+        tokio::select! {
+            served = serve_stdio(executor) => served.context("cannot serve standard input and output"),
+            () = page.serve_until(stop, || cluster.metrics()) => Ok(()),
+        }
+    } else {
+        let printed = print_address(dir, args, &cluster);
+        if printed.is_ok() {
+            page.serve_until(stop, || cluster.metrics()).await;
+        }
+        printed
+    };
+    drop(control);
+    // Data in memory gains nothing from a clean shutdown, and a test waits for the end of each cluster.
+    if !args.memory {
+        tokio::select! {
+            closed = close(cluster) => closed.context("the brokers did not shut down cleanly")?,
+            () = stop.asked(2) => return Ok(Outcome::Interrupted),
+        }
+    }
+    served.map(|()| Outcome::Done)
+}
+
+fn print_address(dir: &Path, args: &BrokerArgs, cluster: &EmbeddedCluster) -> anyhow::Result<()> {
     let bootstrap = cluster.bootstrap();
-    let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());
+    print(&format!("{bootstrap}\n"))?;
     if io::stderr().is_terminal() {
         let data = if args.memory { "its memory".to_owned() } else { dir.display().to_string() };
         say(&format!("the cluster serves {data} at {bootstrap}; Ctrl-C ends it"));
@@ -56,16 +82,7 @@ pub(super) async fn run(
             dir.display()
         ));
     }
-    if printed.is_ok() {
-        page.serve_until(stop, || cluster.metrics()).await;
-    }
-    drop(control);
-    tokio::select! {
-        closed = close(cluster) => closed.context("the brokers did not shut down cleanly")?,
-        () = stop.asked(2) => return Ok(Outcome::Interrupted),
-    }
-    printed?;
-    Ok(Outcome::Done)
+    Ok(())
 }
 
 async fn start(
@@ -112,9 +129,7 @@ async fn start(
 }
 
 async fn close(cluster: Arc<EmbeddedCluster>) -> anyhow::Result<()> {
-    // Heal all faults, because a broker that cannot reach the others cannot shut down cleanly.
-    cluster.heal_all();
-    // Wait for control commands that are still running and use the cluster.
+    // Wait for the cancelled control commands, which still use the cluster.
     let mut cluster = cluster;
     let cluster = loop {
         match Arc::try_unwrap(cluster) {
@@ -123,5 +138,7 @@ async fn close(cluster: Arc<EmbeddedCluster>) -> anyhow::Result<()> {
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     };
+    // Heal all faults, because a broker that cannot reach the others cannot shut down cleanly.
+    cluster.heal_all();
     Ok(cluster.shutdown().await?)
 }

@@ -1,4 +1,4 @@
-//! Systems without Unix sockets and signals.
+//! Systems without signals.
 
 use std::future::pending;
 use std::path::Path;
@@ -43,8 +43,4 @@ pub(crate) fn kill_process_group(child: &mut Child) {
 /// The directory inherits the rights of its parent.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir(dir)
-}
-
-pub(crate) fn connect_socket(_path: &Path) -> io::Result<fs::File> {
-    Err(io::ErrorKind::Unsupported.into())
 }

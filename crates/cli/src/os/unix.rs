@@ -5,7 +5,6 @@ use std::future::pending;
 use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::DirBuilderExt as _;
-use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -92,8 +91,4 @@ fn signal_group(child: &Child, signal: process::Signal) {
 /// Creates a directory that only this user can access.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(dir)
-}
-
-pub(crate) fn connect_socket(path: &Path) -> io::Result<UnixStream> {
-    UnixStream::connect(path)
 }

@@ -3,7 +3,7 @@
 use std::io;
 
 /// Replaces control characters. The text of a broker or of another client could otherwise send commands to the terminal.
-pub(super) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.replace(|c: char| c.is_control() && c != '\n', "?")
 }
 

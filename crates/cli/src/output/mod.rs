@@ -7,7 +7,7 @@ mod rows;
 mod sink;
 mod table;
 
-pub(crate) use escape::{PrintableStderr, unescape};
+pub(crate) use escape::{PrintableStderr, printable, unescape};
 pub(crate) use format::Format;
 pub(crate) use json::write_record as write_json;
 pub(crate) use rows::{print_rows, successes};

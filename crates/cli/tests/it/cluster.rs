@@ -1,9 +1,7 @@
 //! `milena broker --brokers` and `milena cluster`.
 
-use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
+use std::io::{ErrorKind, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::Path;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -152,18 +150,14 @@ fn cluster_without_live_brokers_is_named_during_the_wait() {
 }
 
 #[test]
-fn silent_control_socket_ends_the_command() {
+fn silent_cluster_ends_the_command() {
     let sandbox = Sandbox::new();
-    let (_cluster, _) = sandbox.cluster();
-    let pointer = sandbox.data().join("milena.control");
-    let path = std::fs::read_to_string(&pointer).unwrap();
-    let silent_path = sandbox.data().join("silent");
-    let _silent = UnixListener::bind(&silent_path).unwrap();
-    std::fs::write(&pointer, silent_path.to_str().unwrap()).unwrap();
-    let error = sandbox.run(&["cluster", "stop", "1", "--timeout", "300ms"]).error(1);
+    let (cluster, _) = sandbox.cluster();
+    cluster.signal(Signal::STOP);
+    let error = sandbox.run(&["cluster", "status", "--timeout", "300ms"]).error(1);
     assert!(error.contains("has not answered for 300ms") && error.contains("--timeout"), "{error}");
-    std::fs::write(&pointer, path).unwrap();
-    sandbox.ok(&["cluster", "--timeout", "300s", "stop", "1"]);
+    cluster.signal(Signal::CONT);
+    sandbox.ok(&["cluster", "--timeout", "300s", "status"]);
 }
 
 #[test]
@@ -191,7 +185,7 @@ fn impossible_cluster_commands_name_the_reason() {
     // Simulate a program with embedded brokers.
     let (pointer, elsewhere) = (sandbox.data().join("milena.control"), sandbox.data().join("elsewhere"));
     std::fs::rename(&pointer, &elsewhere).unwrap();
-    assert!(error(&["status"]).contains("has no control socket"), "{}", error(&["status"]));
+    assert!(error(&["status"]).contains("has no control port"), "{}", error(&["status"]));
     std::fs::rename(&elsewhere, &pointer).unwrap();
     cluster.signal(Signal::INT);
     assert!(cluster.finish().status.success());
@@ -206,31 +200,10 @@ fn impossible_cluster_commands_name_the_reason() {
 }
 
 #[test]
-fn control_socket_works_for_long_data_paths() {
-    let sandbox = Sandbox::with_data(Path::new(&"d".repeat(80)).join("e".repeat(80)));
-    let (cluster, _) = sandbox.cluster();
-    let path = std::fs::read_to_string(sandbox.data().join("milena.control")).unwrap();
-    let mut socket = UnixStream::connect(&path).unwrap();
-    socket.write_all(b"{\"command\":\"pause\",\"broker\":2}\nnonsense\n{\"command\":\"status\"}\n").unwrap();
-    let mut responses = BufReader::new(socket).lines();
-    let mut receive = || -> Value { serde_json::from_str(&responses.next().unwrap().unwrap()).unwrap() };
-    assert_eq!(receive(), serde_json::json!({ "ok": true }));
-    let refused = receive();
-    assert!(
-        refused["ok"] == false && refused["error"].as_str().unwrap().contains("not a command"),
-        "{refused}"
-    );
-    assert_eq!(receive()["brokers"][1]["state"], "paused");
-    cluster.signal(Signal::TERM);
-    assert!(cluster.finish().status.success());
-    assert!(!Path::new(&path).exists(), "the socket is left behind");
-}
-
-#[test]
 fn command_waits_for_brokers_that_start() {
     let (running, starting) = (Sandbox::new(), Sandbox::new());
     let _cluster = running.cluster();
-    // Brokers that start have locked their directory, but have no socket yet.
+    // Brokers that start have locked their directory, but have no port yet.
     std::fs::create_dir_all(starting.data()).unwrap();
     let lock = std::fs::File::create(starting.data().join(".lock")).unwrap();
     lock.lock().unwrap();

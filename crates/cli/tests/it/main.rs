@@ -8,6 +8,7 @@ mod broker;
 mod check;
 mod cluster;
 mod consume;
+mod control;
 mod copy;
 mod groups;
 mod incident;

@@ -38,7 +38,7 @@ fn security_35_secured_directory_survives_a_restart() {
         "secured.json",
         "cluster.json",
         "broker-1",
-        &read(&sandbox, "milena.control"),
+        "milena.control",
     ] {
         assert_eq!(
             fs::metadata(sandbox.data().join(name)).unwrap().permissions().mode() & 0o077,

@@ -24,31 +24,41 @@ export const FAULTS = {
     label: 'Intercept requests',
     state: 'intercepted',
     began: 'began to fail requests',
-    inputs: { api: ['API', 'Produce'], action: ['error=NAME, delay=MS, lose-request, lose-answer or disconnect', 'error=NOT_ENOUGH_REPLICAS'] },
+    inputs: { api: ['API', 'Produce'], action: ['error=NAME, delay=MS, lose-request, lose-response or disconnect', 'error=NOT_ENOUGH_REPLICAS'] },
   },
+  'cut-client': { label: 'Cut one client off all brokers', state: 'cut off', began: 'was cut off', inputs: { client_id: ['client.id', 'milena-probe'] } },
 };
 
+/** The list of faults also has the scenarios. @param {FaultCommand} fault */
+const wordsOf = ({ command }) => FAULTS[command] ?? { state: 'playing', began: 'began' };
+
 /** @param {FaultCommand} fault */
-function subject({ broker, a, b, one_way }) {
+function subject({ command, broker, a, b, one_way, scenario, client_id }) {
+  if (command === 'play') return `Scenario ${scenario}`;
+  if (command === 'cut-client') return `Client ${client_id}`;
   if (a) return one_way ? `The link from ${a} to ${b}` : `The link between ${a} and ${b}`;
   return broker ? `Broker ${broker}` : 'Every broker';
 }
 
 /** @param {FaultCommand} fault */
-export const faultLabel = (fault) => `${subject(fault)}: ${fault.a ? 'cut' : FAULTS[fault.command].state}`;
+export const faultLabel = (fault) => (fault.scenario ? subject(fault) : `${subject(fault)}: ${fault.a ? 'cut' : wordsOf(fault).state}`);
 
 /** @param {FaultCommand} fault */
-export function faultCommand({ command, broker, a, b, one_way, ms, bytes_per_second, api, action, client_id, times, for_ms }, options = about.fault_options ?? []) {
+export function faultCommand(fault, options = about.fault_options ?? []) {
+  const { command, broker, a, b, one_way, ms, bytes_per_second, api, action, client_id, times, scenario, topic, for_ms } = fault;
   const option = (name, value) => value != null && [name, value];
-  const filters = [option('--broker', broker), option('--client-id', client_id), option('--times', times)];
-  const words = api ? [api, action, ...filters] : [broker, a, b, ms, bytes_per_second, one_way && '--one-way'];
-  return milena(['cluster', command, ...words, option('--for', for_ms && `${for_ms}ms`)], options);
+  const filters = [option('--broker', broker), option('--client-id', client_id), option('--share', fault.share), option('--times', times), fault.with_brokers && '--with-brokers'];
+  const words = api ? [api, action, ...filters] : [scenario, client_id, broker, a, b, ms, bytes_per_second, one_way && '--one-way'];
+  const further = [option('--topic', topic), option('--seed', fault.seed), option('--hold', fault.hold_ms), option('--for', for_ms && !scenario ? `${for_ms}ms` : null)];
+  return milena(['cluster', command, ...words, ...further], options);
 }
 
 /** Returns shell lines that repeat the faults with their times. @param {Fault[]} faults */
 export function script(faults) {
+  // The command of a scenario returns at its end.
+  const returnedAt = (fault) => (fault.scenario && fault.ended_at) || fault.began_at;
   const lines = faults.flatMap((fault, index) => [
-    index > 0 && `sleep ${(Math.max(0, fault.began_at - faults[index - 1].began_at) / 1000).toFixed(1)}`,
+    index > 0 && `sleep ${(Math.max(0, fault.began_at - returnedAt(faults[index - 1])) / 1000).toFixed(1)}`,
     faultCommand({ ...fault, for_ms: fault.ended_at ? Math.max(1, fault.ended_at - fault.began_at) : fault.for_ms }, []),
   ]);
   return lines.filter(Boolean).join('\n');
@@ -70,7 +80,7 @@ function aboutOthers(others, areAll) {
   if (others.length === 0) return '';
   const untouched = others.filter((effect) => effect.role === 'none');
   const isDifferent = untouched.length > 0 && longest(untouched) !== longest(others);
-  const text = `${areAll ? `The ${counted(others.length, 'partition')}` : `The other ${others.length}`} never waited longer than ${longest(others)}`;
+  const text = `${areAll ? `The probe’s ${counted(others.length, 'partition')}` : `The other ${others.length}`} never waited longer than ${longest(others)}`;
   return isDifferent ? `${text}; the ${untouched.length} without a replica on it, ${longest(untouched)}.` : `${text}.`;
 }
 
@@ -79,8 +89,8 @@ export function verdict({ faults, effects, probing }, now, maxAgeMs = 60_000) {
   const fault = faults.findLast((fault) => !fault.ended_at) ?? faults.findLast((fault) => now - Number(fault.ended_at) < maxAgeMs);
   if (!fault) return probing ? 'All brokers serve. Break one and watch who notices.' : 'The probe is starting.';
   const length = fault.ended_at ? `, for ${wait(fault.ended_at - fault.began_at)}` : '';
-  const began = `${subject(fault)} ${FAULTS[fault.command].began} ${span(now - fault.began_at)} ago${length}.`;
-  const all = effects[fault.id];
+  const began = `${subject(fault)} ${wordsOf(fault).began} ${span(now - fault.began_at)} ago${length}.`;
+  const all = effects[fault.fault];
   if (!all) return `${began} The probe has no figures of it.`;
   const [led, others] = [true, false].map((isLed) => all.filter((effect) => (effect.role === 'leader') === isLed));
   const failed = all.reduce((sum, effect) => sum + effect.failed, 0);
@@ -105,6 +115,6 @@ export function events({ faults, changes }) {
   return [
     ...groups.map((group) => ({ at: group[0].at, text: `probe-${group.map((change) => change.partition).join(', ')}: ${group[0].text}`, isFault: false })),
     ...faults.map((fault) => ({ at: fault.began_at, text: faultLabel(fault), isFault: true })),
-    ...faults.flatMap((fault) => (fault.ended_at ? { at: fault.ended_at, text: `${subject(fault)}: “${FAULTS[fault.command].state}” has ended`, isFault: false } : [])),
+    ...faults.flatMap((fault) => (fault.ended_at ? { at: fault.ended_at, text: `${subject(fault)}${fault.scenario ? '' : `: “${wordsOf(fault).state}”`} has ended`, isFault: false } : [])),
   ].sort((a, b) => b.at - a.at);
 }

@@ -10,6 +10,7 @@ import { BrokerName, Card, Command, Empty, ErrorText, EventLog, Head, Skeleton, 
 import { Dialog, DialogForm, Field, useFields } from '../parts/forms.js';
 import { Network, Timeline } from './fault-charts.js';
 import { FAULTS, events, faultCommand, script, verdict } from './fault-words.js';
+import { Findings, Scenarios } from './scenarios.js';
 
 const BUTTONS = ['kill', 'pause', 'black-hole', 'partition-clients'];
 const DURATIONS = [['', 'Faults last until healed'], ['3000', 'Faults last 3 s'], ['10000', 'Faults last 10 s'], ['60000', 'Faults last 1 min']];
@@ -58,8 +59,10 @@ export function FaultsPage() {
     <${Card} data-report>
       <p class="say">${verdict(state, now())}</p>
       <${Timeline} state=${state} />
-      <${Command} line=${faultCommand(state.faults.at(-1) ?? { command: 'status' })} />
+      <${Command} line=${faultCommand(state.faults.findLast((fault) => !fault.scenario) ?? { command: 'status' })} />
     <//>
+    <${Scenarios} faults=${state.faults} />
+    <${Findings} faults=${state.faults} />
     <div class="pair" data-report>
       <${Clients} />
       <${Card} title="What happened" note=${html`<span class="muted">${zoneName()}</span>`}><${EventLog} label="What happened" events=${rows} /><//>
@@ -74,16 +77,19 @@ function withoutState(message) {
   if (about.fault_options) return html`<${Skeleton} />`;
   return html`
     <${Empty} title="Only an embedded cluster of --brokers can be broken here">
-      <p>This cluster was started without that option, or you may not open its control socket. Start one in memory:</p>
+      <p>This cluster was started without that option, or you may not open its control port. Start one in memory:</p>
       <p><code>milena ui --brokers 3</code></p>
     <//>`;
 }
 
 /** @param {{ broker: EmbeddedBroker, faults: Fault[], send(command: FaultCommand): void, onHeal(): void, onMore(): void }} props */
-function BrokerRow({ broker: { broker: id, address, state, controller, leads, failed_disk }, faults, send, onHeal, onMore }) {
+function BrokerRow({ broker: { broker: id, address, state, controller, leads, failed_disk, faults: described }, faults, send, onHeal, onMore }) {
   const own = faults.filter((fault) => !fault.ended_at && [fault.broker, fault.a, fault.b].includes(id));
   const remedy = { down: 'Restart', paused: 'Resume' }[state] ?? 'Heal';
-  const states = [...new Set(own.map((fault) => FAULTS[fault.command].state))];
+  // The faults of a scenario show only in the state of the broker.
+  const isPlaying = faults.some((fault) => fault.scenario && !fault.ended_at);
+  const played = isPlaying ? [...(state === 'running' ? [] : [state]), ...described] : [];
+  const states = [...new Set(own.length ? own.map((fault) => FAULTS[fault.command].state) : played)];
   // If all brokers are down, no controller takes their roles away.
   const isController = controller && state !== 'down';
   // The button that heals takes the key of the one that was pressed, so it keeps the focus (ui_22).
@@ -92,7 +98,7 @@ function BrokerRow({ broker: { broker: id, address, state, controller, leads, fa
       <td class="spaced"><${BrokerName} id=${id} /><span class="mono muted">${address}</span>${isController && html`<span class="tag">controller</span>`}</td>
       <td class="spaced">
         ${states.map((text) => html`<span class="tag bad">${text}</span>`)}
-        ${own.length ? html`<span class="muted">${span(now() - own[0].began_at)}</span>` : failed_disk ? html`<span class="tag bad">disk offline</span>` : html`<span class="ok">serves</span>`}
+        ${own.length ? html`<span class="muted">${span(now() - own[0].began_at)}</span>` : failed_disk ? html`<span class="tag bad">disk offline</span>` : !states.length && html`<span class="ok">serves</span>`}
       </td>
       <td class="num wide-only">${int(state === 'down' ? null : leads)}</td>
       <td>
@@ -115,7 +121,7 @@ function MoreFaults({ broker, onDone }) {
   });
   const fault = {
     command,
-    ...(command === 'partition' ? { a: broker, one_way: true } : { broker }),
+    ...({ partition: { a: broker, one_way: true }, 'cut-client': {} }[command] ?? { broker }),
     ...Object.fromEntries(inputs.map(({ name, type, value }) => [name, type === 'number' ? Number(value) : value])),
   };
   const options = Object.fromEntries(Object.entries(FAULTS).map(([name, { label }]) => [name, label]));
@@ -157,7 +163,7 @@ function saveReport(state) {
   main.firstChild?.after(...[...document.querySelectorAll('[data-report]')].map((part) => part.cloneNode(true)));
   // The page forgets a fault after a minute. A report is about the last one.
   main.querySelector('.say')?.replaceChildren(verdict(state, now(), Infinity));
-  main.querySelectorAll('.command').forEach((command) => command.remove());
+  main.querySelectorAll('.command, button').forEach((command) => command.remove());
   const style = [...document.styleSheets[0].cssRules].map((rule) => rule.cssText).join('\n');
   const head = '<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>Fault report</title>';
   saveFile('milena-fault-report.html', 'text/html', [head, `<style>${style}</style>`, main.outerHTML]);

@@ -1,7 +1,7 @@
 //! The faults of an embedded cluster, and what producers feel of them.
 //!
 //! Start with `watch.rs`, a task that runs while the page is visible. It joins the reports of the cluster's
-//! control socket and the waits of a probing producer into one timeline.
+//! control port and the waits of a probing producer into one timeline.
 
 mod control;
 mod probe;

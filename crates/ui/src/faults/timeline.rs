@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use milena_control::{Command, ReportedFault, WatchedCluster};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::probe::Waits;
-use crate::control::{ClusterReport, ReportedFault};
 
-/// The faults that leave a leader unable to work, although the controller has not replaced it yet.
-const SILENCING: [&str; 3] = ["kill", "pause", "black-hole"];
 const BAND_MS: i64 = 60_000;
 const MAX_CHANGES: usize = 100;
 /// Records that a fault has held up are acknowledged after its end. Their waits count for this long.
@@ -39,9 +37,9 @@ struct PartitionEffect {
 
 #[derive(Default)]
 pub(super) struct Timeline {
-    pub(super) report: ClusterReport,
+    pub(super) report: WatchedCluster,
     bands: Vec<VecDeque<BandSegment>>,
-    /// By the fault's id. Only for faults that began while the probe ran.
+    /// By the fault's handle. Only for faults that began while the probe ran.
     effects: BTreeMap<u64, Vec<PartitionEffect>>,
     changes: VecDeque<Value>,
     probing_since: Option<i64>,
@@ -49,7 +47,7 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Returns the changes of leaders and ISRs, with the names of their events.
-    pub(super) fn apply(&mut self, report: ClusterReport) -> Vec<(&'static str, Value)> {
+    pub(super) fn apply(&mut self, report: WatchedCluster) -> Vec<(&'static str, Value)> {
         let mut changes = Vec::new();
         for (id, (old, new)) in self.report.partitions.iter().zip(&report.partitions).enumerate() {
             for (kind, old, new) in
@@ -72,8 +70,8 @@ impl Timeline {
     }
 
     fn update_effects(&mut self) {
-        let ClusterReport { at, faults, partitions, .. } = &self.report;
-        self.effects.retain(|id, _| faults.iter().any(|fault| fault.id == *id));
+        let WatchedCluster { at, faults, partitions, .. } = &self.report;
+        self.effects.retain(|id, _| faults.iter().any(|fault| fault.fault == *id));
         for fault in
             faults.iter().filter(|fault| self.probing_since.is_some_and(|since| since <= fault.began_at))
         {
@@ -83,12 +81,14 @@ impl Timeline {
                 failed: 0,
                 moved_at: None,
             };
-            let effects =
-                self.effects.entry(fault.id).or_insert_with(|| self.bands.iter().map(new_effect).collect());
+            let effects = self
+                .effects
+                .entry(fault.fault)
+                .or_insert_with(|| self.bands.iter().map(new_effect).collect());
             for (effect, partition) in effects.iter_mut().zip(partitions) {
                 let has_moved = effect.role == "leader"
                     && partition.leader.is_some()
-                    && partition.leader != fault.command.broker;
+                    && partition.leader != fault.command.broker();
                 if has_moved && fault.ended_at.is_none() {
                     effect.moved_at.get_or_insert(*at);
                 }
@@ -97,11 +97,8 @@ impl Timeline {
     }
 
     fn extend_bands(&mut self) {
-        let ClusterReport { at, faults, partitions, .. } = &self.report;
-        let silencing = faults
-            .iter()
-            .filter(|fault| fault.ended_at.is_none() && SILENCING.contains(&fault.command.name.as_str()));
-        let silent: Vec<i32> = silencing.filter_map(|fault| fault.command.broker).collect();
+        let WatchedCluster { at, partitions, .. } = &self.report;
+        let silent = silent_brokers(&self.report);
         self.bands.resize_with(partitions.len(), VecDeque::new);
         for (band, partition) in self.bands.iter_mut().zip(partitions) {
             let leader = partition.leader.filter(|leader| !silent.contains(leader));
@@ -123,7 +120,7 @@ impl Timeline {
             .iter()
             .filter(|fault| fault.ended_at.is_none_or(|end| now < end + AFTERMATH_MS))
         {
-            for (effect, waits) in self.effects.get_mut(&fault.id).into_iter().flatten().zip(partitions) {
+            for (effect, waits) in self.effects.get_mut(&fault.fault).into_iter().flatten().zip(partitions) {
                 let wait_ms = waits.longest_ms.min((now - fault.began_at) as f64);
                 effect.longest_wait_ms = effect.longest_wait_ms.max(wait_ms);
                 effect.failed += u64::from(waits.failed);
@@ -148,9 +145,31 @@ impl Timeline {
     }
 }
 
+/// Returns the brokers that cannot work as leaders, although the controller may not have replaced them yet.
+fn silent_brokers(cluster: &WatchedCluster) -> Vec<i32> {
+    let mut silent = Vec::new();
+    for fault in cluster.faults.iter().filter(|fault| fault.ended_at.is_none()) {
+        match fault.command {
+            Command::Kill { broker } | Command::Pause { broker } | Command::BlackHole { broker } => {
+                silent.push(broker)
+            }
+            // The faults of a scenario show only in the states of the brokers.
+            Command::Play { .. } => {
+                let away = cluster.brokers.iter().filter(|broker| {
+                    broker.state != "running"
+                        || broker.faults.iter().any(|fault| fault.contains("black hole"))
+                });
+                silent.extend(away.map(|broker| broker.broker));
+            }
+            _ => {}
+        }
+    }
+    silent
+}
+
 /// Reads the band, because a clean shutdown is reported only after its leaders have moved.
 fn role_in(band: &VecDeque<BandSegment>, fault: &ReportedFault) -> &'static str {
-    match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.command.broker) {
+    match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.command.broker()) {
         (Some(segment), Some(broker)) if segment.leader == Some(broker) => "leader",
         (Some(segment), Some(broker)) if segment.isr.contains(&broker) => "follower",
         _ => "none",
@@ -164,7 +183,7 @@ mod tests {
     /// Broker 2 dies at 100. Broker 3 leads its partition from 1100 on.
     fn timeline() -> Value {
         let mut timeline = Timeline::default();
-        let fault = json!([{ "id": 7, "command": "black-hole", "broker": 2, "began_at": 100 }]);
+        let fault = json!([{ "fault": 7, "command": "black-hole", "broker": 2, "began_at": 100 }]);
         for (at, leader, waits) in [(0, 2, [5000.0; 3]), (110, 2, [1.0; 3]), (1100, 3, [900.0, 1000.0, 3.0])]
         {
             let partitions = json!([{ "leader": 1, "isr": [1, 2] }, { "leader": leader, "isr": [leader] }, { "leader": 3, "isr": [3, 1] }]);

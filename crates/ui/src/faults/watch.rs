@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use milena_control::{Command, ControlRequest, WatchedCluster};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -15,7 +16,6 @@ use super::control::ControlConnection;
 use super::probe::{PROBE_TOPIC, ProbeProducer, Waits};
 use super::timeline::Timeline;
 use crate::app::{App, AppState, now_ms};
-use crate::control::ClusterReport;
 use crate::http::ApiResult;
 
 const CHANNEL: &str = "faults";
@@ -44,8 +44,8 @@ pub(crate) async fn watch(app: Arc<App>) {
 }
 
 async fn watch_while_wanted(app: &App) -> ApiResult<()> {
-    let mut reports =
-        ControlConnection::send(&app.config, json!({ "command": "watch", "topic": PROBE_TOPIC })).await?;
+    let watch = ControlRequest::new(Command::Watch { topic: PROBE_TOPIC.to_owned() });
+    let mut reports = ControlConnection::send(&app.config, watch).await?;
     let (mut timeline, mut clients) = (Timeline::default(), ClientRates::default());
     timeline.apply(reports.next().await?);
     let (sender, mut measured) = mpsc::channel(1);
@@ -124,7 +124,7 @@ struct ClientRates {
 
 impl ClientRates {
     /// Returns the next event, if it is due.
-    fn update(&mut self, report: &ClusterReport) -> Option<Value> {
+    fn update(&mut self, report: &WatchedCluster) -> Option<Value> {
         if report.at.abs_diff(self.at) < CLIENTS_INTERVAL_MS {
             return None;
         }

@@ -1,0 +1,304 @@
+//! [`Executor`]: runs the commands of the control protocol, and ends faults after their time.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use milena_broker::{ClusterError, EmbeddedCluster, FsyncPolicy, Scenario};
+use milena_control::{
+    BegunFault, ClusterStatus, Command, ControlError, ControlErrorKind, ReportedBroker, ReportedClient,
+    ReportedPartition, WatchedCluster,
+};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::faults::{apply, control_error};
+use super::journal::{FaultJournal, now_ms};
+use super::records;
+
+/// `watch` reports at most this many partitions.
+const MAX_WATCHED_PARTITIONS: i32 = 100;
+/// The default of `timeout_ms` for waits.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// Longer times are cut to this one, because adding them to the current time could overflow.
+const MAX_DURATION: Duration = Duration::from_hours(24 * 365);
+/// The hint for `fsync-fails` if the brokers do not use fsync.
+const NO_FSYNC: &str = "the brokers run with --fsync os, which never syncs before it acknowledges: the fault shows \
+                        only when a segment is full or a broker stops; start them with --fsync every-batch, or \
+                        interval=MS, to see it";
+
+/// The fields of a successful response, as an object.
+pub(super) type ControlResult = Result<Value, ControlError>;
+
+/// Runs commands on a cluster. Only a running command keeps the cluster alive.
+pub(crate) struct Executor {
+    cluster: Weak<EmbeddedCluster>,
+    fsync: FsyncPolicy,
+    journal: Mutex<FaultJournal>,
+}
+
+impl Executor {
+    pub(crate) fn new(cluster: &Arc<EmbeddedCluster>, fsync: FsyncPolicy) -> Arc<Self> {
+        Arc::new(Self { cluster: Arc::downgrade(cluster), fsync, journal: Mutex::default() })
+    }
+
+    pub(super) fn cluster(&self) -> Result<Arc<EmbeddedCluster>, ControlError> {
+        self.cluster.upgrade().ok_or_else(|| ControlError::failed("the cluster has ended"))
+    }
+
+    /// Runs a command. With `for_ms`, its fault ends after that time.
+    pub(super) async fn execute(self: Arc<Self>, command: Command, for_ms: Option<u64>) -> ControlResult {
+        let cluster = &*self.cluster()?;
+        match command {
+            Command::Status {} => {
+                let faults = self.journal.lock().faults();
+                Ok(json!(ClusterStatus { brokers: brokers(cluster), faults }))
+            }
+            Command::Play { ref scenario, ref topic, seed, hold_ms, timeout_ms } => {
+                let scenario =
+                    scenario.parse::<Scenario>().map_err(|error| ControlError::invalid(error.to_string()))?;
+                let mut play = cluster.play(scenario, topic.as_deref());
+                play = seed.into_iter().fold(play, |play, seed| play.seed(seed));
+                play = hold_ms.into_iter().fold(play, |play, ms| play.hold(duration(ms)));
+                play = timeout_ms.into_iter().fold(play, |play, ms| play.timeout(duration(ms)));
+                self.journal.lock().check_room()?;
+                cluster.reset_client_silences();
+                let handle = self.journal.lock().begin(command.clone(), None, now_ms(), None);
+                let played = play.await;
+                self.journal.lock().mark_ended(handle);
+                Ok(json!(played.map_err(control_error)?))
+            }
+            Command::Report { expect_keys, exactly_once, max_stall_ms } => {
+                report(cluster, &expect_keys, exactly_once, max_stall_ms).await
+            }
+            Command::End { fault } => {
+                self.end_fault(fault).await?;
+                Ok(json!({ "hits": self.journal.lock().hits(fault) }))
+            }
+            Command::Restart { .. }
+            | Command::Resume { .. }
+            | Command::Join { .. }
+            | Command::Heal { .. } => self.remedy(cluster, &command).await.map(|()| json!({})),
+            Command::WaitForLeader { topic, partition, other_than, in_sync, timeout_ms } => {
+                wait_for_leader(cluster, &topic, partition, other_than, in_sync, timeout(timeout_ms)).await
+            }
+            fault if fault.is_fault() => self.begin_fault(cluster, fault, for_ms).await,
+            other => call(cluster, other).await.map_err(control_error),
+        }
+    }
+
+    async fn begin_fault(
+        self: &Arc<Self>,
+        cluster: &EmbeddedCluster,
+        command: Command,
+        for_ms: Option<u64>,
+    ) -> ControlResult {
+        self.journal.lock().check_room()?;
+        let began_at = now_ms();
+        let guard = apply(cluster, &command).await?;
+        let is_unseen = self.fsync == FsyncPolicy::Os && matches!(command, Command::FsyncFails { .. });
+        cluster.reset_client_silences();
+        let fault = self.journal.lock().begin(command, guard, began_at, for_ms);
+        if let Some(millis) = for_ms {
+            tokio::spawn(Arc::clone(self).end_later(fault, duration(millis)));
+        }
+        Ok(json!(BegunFault { fault, note: is_unseen.then(|| NO_FSYNC.to_owned()) }))
+    }
+
+    async fn end_later(self: Arc<Self>, handle: u64, delay: Duration) {
+        tokio::time::sleep(delay).await;
+        // A broker cannot restart while it has certain other faults.
+        while self.cluster.strong_count() > 0
+            && let Err(error) = self.end_fault(handle).await
+        {
+            tracing::debug!(%error, "cannot end a fault yet");
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn end_fault(&self, handle: u64) -> Result<(), ControlError> {
+        let Some(remedy) = self.journal.lock().end(handle)? else { return Ok(()) };
+        self.remedy(&*self.cluster()?, &remedy).await
+    }
+
+    async fn remedy(&self, cluster: &EmbeddedCluster, command: &Command) -> Result<(), ControlError> {
+        let applied = apply(cluster, command).await;
+        // A scenario may have restarted the broker. Its kill is over then, although the command has failed.
+        let is_running = matches!(command, Command::Restart { broker } if cluster.running().contains(broker));
+        if applied.is_ok() || is_running {
+            self.journal.lock().end_by(command);
+        }
+        applied.map(drop)
+    }
+
+    /// Returns a value that changes with the faults, and with the leaders and ISRs of `topic`.
+    pub(super) fn fingerprint(&self, topic: &str) -> Result<(u64, Vec<ReportedPartition>), ControlError> {
+        let partitions = watched_partitions(&*self.cluster()?, topic);
+        Ok((self.journal.lock().version(), partitions))
+    }
+
+    /// Returns a line of `watch`.
+    pub(super) fn snapshot(&self, topic: &str) -> Result<WatchedCluster, ControlError> {
+        let cluster = self.cluster()?;
+        let faults = self.journal.lock().faults();
+        Ok(WatchedCluster {
+            at: now_ms(),
+            brokers: brokers(&cluster),
+            faults,
+            partitions: watched_partitions(&cluster, topic),
+            clients: clients(&cluster),
+        })
+    }
+}
+
+/// Runs a command that is one call of the library.
+async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, ClusterError> {
+    Ok(match command {
+        Command::Scenarios {} => {
+            let row = |scenario: Scenario| json!({ "name": scenario.name(), "description": scenario.description() });
+            json!({ "scenarios": Scenario::ALL.map(row) })
+        }
+        Command::StartJournal {} => {
+            cluster.start_journal();
+            json!({})
+        }
+        Command::ExpireClient { client_id } => json!({ "members": cluster.expire_client(&client_id).await? }),
+        Command::CreateTopic { topic, partitions, replicas, settings } => {
+            let settings: Vec<_> =
+                settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+            // −1 stands for the broker's default.
+            cluster
+                .create_topic_with(&topic, partitions.unwrap_or(-1), replicas.unwrap_or(-1), &settings)
+                .await?;
+            json!({})
+        }
+        Command::Leaders { topic } => {
+            let count =
+                cluster.partition_count(&topic).ok_or_else(|| ClusterError::UnknownTopic(topic.clone()))?;
+            json!({ "partitions": partitions(cluster, &topic, count) })
+        }
+        Command::Produce { topic, records } => records::produce(cluster, &topic, records).await?,
+        Command::Records { topic, uncommitted: true } => records::to_result(&cluster.records(&topic).await?),
+        Command::Records { topic, uncommitted: false } => {
+            records::to_result(&cluster.committed_records(&topic).await?)
+        }
+        Command::Groups {} => json!({ "groups": cluster.groups().await? }),
+        Command::Group { group } => json!({ "group": cluster.group(&group).await? }),
+        Command::Clients {} => json!({ "clients": clients(cluster) }),
+        Command::Metrics {} => json!({ "text": cluster.metrics().await.to_prometheus() }),
+        Command::WaitForRecords { topic, count, timeout_ms } => {
+            records::to_result(&cluster.wait_for_records(&topic, count).timeout(timeout(timeout_ms)).await?)
+        }
+        Command::WaitForGroup { group, members, caught_up, timeout_ms } => {
+            let mut wait = cluster.wait_for_group(&group).timeout(timeout(timeout_ms));
+            wait = members.into_iter().fold(wait, |wait, count| wait.members(count));
+            json!({ "group": if caught_up { wait.caught_up() } else { wait }.await? })
+        }
+        other => unreachable!("the session or `execute` runs {other:?}"),
+    })
+}
+
+async fn report(
+    cluster: &EmbeddedCluster,
+    expect_keys: &[String],
+    is_exactly_once: bool,
+    max_stall_ms: Option<u64>,
+) -> ControlResult {
+    let mut request = cluster.report();
+    for pair in expect_keys {
+        let expected =
+            || ControlError::invalid(format!("expected two topics, such as orders:invoices, not `{pair}`"));
+        let (input, output) = pair.split_once(':').ok_or_else(expected)?;
+        request = request.expect_keys(input, output);
+    }
+    if is_exactly_once {
+        request = request.exactly_once();
+    }
+    request = max_stall_ms.into_iter().fold(request, |request, ms| request.max_stall(duration(ms)));
+    let report = request.await.map_err(control_error)?;
+    Ok(json!({ "is_clean": report.is_clean(), "text": report.to_string(), "report": report }))
+}
+
+async fn wait_for_leader(
+    cluster: &EmbeddedCluster,
+    topic: &str,
+    id: i32,
+    other_than: Option<i32>,
+    in_sync: Option<usize>,
+    timeout: Duration,
+) -> ControlResult {
+    let deadline = Instant::now() + timeout;
+    loop {
+        let found = partition(cluster, topic, id);
+        if found.leader.is_some()
+            && found.leader != other_than
+            && in_sync.is_none_or(|count| found.isr.len() == count)
+        {
+            return Ok(json!(found));
+        }
+        if Instant::now() >= deadline {
+            let wanted = [
+                other_than.map(|broker| format!(" other than broker {broker}")),
+                in_sync.map(|count| format!(" with {count} in-sync replicas")),
+            ];
+            let state = match (cluster.partition_count(topic), found.leader) {
+                (None, _) => "the topic does not exist".to_owned(),
+                (Some(count), _) if !(0..count).contains(&id) => format!("the topic has {count} partitions"),
+                (_, None) => "it has no leader".to_owned(),
+                (_, Some(leader)) => format!("broker {leader} leads it, and {:?} are in sync", found.isr),
+            };
+            let wanted: String = wanted.into_iter().flatten().collect();
+            let reason =
+                format!("timed out after {timeout:?} waiting for a leader of {topic}-{id}{wanted}: {state}");
+            return Err(ControlError::new(ControlErrorKind::TimedOut, reason));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn duration(millis: u64) -> Duration {
+    Duration::from_millis(millis).min(MAX_DURATION)
+}
+
+fn timeout(timeout_ms: Option<u64>) -> Duration {
+    timeout_ms.map_or(WAIT_TIMEOUT, duration)
+}
+
+fn partition(cluster: &EmbeddedCluster, topic: &str, id: i32) -> ReportedPartition {
+    ReportedPartition { leader: cluster.leader(topic, id), isr: cluster.isr(topic, id) }
+}
+
+fn partitions(cluster: &EmbeddedCluster, topic: &str, count: i32) -> Vec<ReportedPartition> {
+    (0..count).map(|id| partition(cluster, topic, id)).collect()
+}
+
+fn watched_partitions(cluster: &EmbeddedCluster, topic: &str) -> Vec<ReportedPartition> {
+    partitions(cluster, topic, cluster.partition_count(topic).unwrap_or(0).min(MAX_WATCHED_PARTITIONS))
+}
+
+fn clients(cluster: &EmbeddedCluster) -> Vec<ReportedClient> {
+    let millis = |time: Duration| time.as_secs_f64() * 1e3;
+    let clients = cluster.clients().into_iter().map(|client| ReportedClient {
+        client_id: client.client_id,
+        library: client.library,
+        records: client.records,
+        silence_ms: client.partition_silence.map(millis),
+        total_silence_ms: client.total_silence.map(millis),
+    });
+    clients.collect()
+}
+
+fn brokers(cluster: &EmbeddedCluster) -> Vec<ReportedBroker> {
+    let brokers = cluster.status().into_iter().map(|broker| ReportedBroker {
+        broker: broker.id,
+        address: broker.bootstrap,
+        state: broker.state.to_string(),
+        controller: broker.is_controller,
+        leads: broker.leads,
+        failed_disk: broker.has_failed_disk,
+        faults: broker.faults,
+    });
+    brokers.collect()
+}

@@ -1,0 +1,75 @@
+//! [`ControlServer`]: the control protocol on the control port.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_control::{ControlPort, PortFile};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{AbortHandle, JoinHandle, JoinSet};
+
+use super::executor::Executor;
+use super::session::{self, InputEnd};
+
+/// The connections that have not sent the secret yet. A further one closes the oldest, so silent strangers cannot keep the owner out.
+const MAX_STRANGERS: usize = 64;
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// Serves the control port of a data directory until it is dropped.
+#[derive(Debug)]
+pub(crate) struct ControlServer {
+    task: JoinHandle<()>,
+    _file: PortFile,
+}
+
+impl ControlServer {
+    /// Opens a port, and names it in `dir`.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub(crate) async fn start(dir: &Path, executor: Arc<Executor>) -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let port = ControlPort::new(listener.local_addr()?.port());
+        let _file = port.publish(dir)?;
+        Ok(Self { task: tokio::spawn(accept(listener, port, executor)), _file })
+    }
+}
+
+impl Drop for ControlServer {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn accept(listener: TcpListener, port: ControlPort, executor: Arc<Executor>) {
+    let (mut logins, mut sessions) = (JoinSet::<io::Result<TcpStream>>::new(), JoinSet::new());
+    let mut strangers = VecDeque::<AbortHandle>::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = sessions.join_next() => {}
+            Some(login) = logins.join_next() => if let Ok(Ok(stream)) = login {
+                let (input, output) = stream.into_split();
+                sessions.spawn(session::serve(Arc::clone(&executor), input, output, InputEnd::EndsSession));
+            },
+            // An aborted login keeps its socket until it is joined.
+            accepted = listener.accept(), if logins.len() <= MAX_STRANGERS => match accepted {
+                Ok((mut stream, _)) => {
+                    let port = port.clone();
+                    strangers.retain(|login| !login.is_finished());
+                    strangers.push_back(logins.spawn(async move { port.admit(&mut stream).await.map(|()| stream) }));
+                    if strangers.len() > MAX_STRANGERS && let Some(oldest) = strangers.pop_front() {
+                        oldest.abort();
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a connection on the control port");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                }
+            },
+        }
+    }
+}
