@@ -24,6 +24,10 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
     let version = context.version();
     let millis = |millis: i32| Duration::from_millis(u64::try_from(millis).unwrap_or(0));
     let session_timeout = millis(request.session_timeout_ms);
+    let witness = context.witness();
+    if let (Some(witness), Some(protocol)) = (&witness, request.protocols.first()) {
+        witness.record_assignor(&protocol.name);
+    }
     let join = JoinGroup {
         group_id: request.group_id,
         member_id: request.member_id,
@@ -39,8 +43,7 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
-    let witnessed =
-        context.witness().map(|witness| (witness, join.group_id.clone(), join.instance_id.is_none()));
+    let witnessed = witness.map(|witness| (witness, join.group_id.clone(), join.instance_id.is_none()));
     let pending = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
         match pending.receive().await {

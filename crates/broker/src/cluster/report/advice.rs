@@ -41,7 +41,18 @@ enum ClientLibrary {
     Any,
 }
 
-/// The first row that fits is the advice.
+const JAVA_TIMEOUT: &str = "Try request.timeout.ms=5000.";
+const LIBRDKAFKA_TIMEOUT: &str = "Try socket.timeout.ms=5000.";
+const KAFKA_PYTHON_TIMEOUT: &str = "Try request_timeout_ms=5000.";
+const FRANZ_GO_TIMEOUT: &str = "Try kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(3 * time.Second) and \
+                                kgo.MetadataMinAge(1 * time.Second).";
+/// A fetch waits up to 5 s, and kafkajs does not refresh its metadata after a timeout.
+const KAFKAJS_TIMEOUT: &str =
+    "Try requestTimeout: 6000, and metadataMaxAge: 5000 for the producer and the consumer.";
+/// Hides the row for any library.
+const NO_ADVICE: &str = "";
+
+/// The first row that fits is the advice. `interop/check.py` reads the settings from these texts, and tries them with the libraries.
 const ADVICE: &[(Remedy, ClientLibrary, &str)] = &[
     (AcksAll, KafkaPython, "Set acks='all'."),
     (AcksAll, FranzGo, "Use kgo.RequiredAcks(kgo.AllISRAcks())."),
@@ -51,22 +62,31 @@ const ADVICE: &[(Remedy, ClientLibrary, &str)] = &[
     (Idempotence, FranzGo, "Remove kgo.DisableIdempotentWrite()."),
     (Idempotence, KafkaJs, "Create the producer with idempotent: true."),
     (Idempotence, Any, "Set enable.idempotence=true."),
-    (WriteTimeout, Librdkafka, "Lower socket.timeout.ms."),
-    (WriteTimeout, KafkaPython, "Lower request_timeout_ms."),
-    (WriteTimeout, Java, "Lower request.timeout.ms."),
-    (ReadTimeout, Librdkafka, "Lower socket.timeout.ms."),
-    (ReadTimeout, KafkaPython, "Lower request_timeout_ms."),
-    (ReadTimeout, Java, "Lower request.timeout.ms."),
-    (SetupTimeout, Java, "Lower socket.connection.setup.timeout.ms."),
-    (SetupTimeout, Librdkafka, "Lower socket.connection.setup.timeout.ms."),
-    (ReconnectBackoff, Librdkafka, "Lower reconnect.backoff.max.ms."),
-    (ReconnectBackoff, KafkaPython, "Lower reconnect_backoff_max_ms."),
+    (WriteTimeout, Librdkafka, LIBRDKAFKA_TIMEOUT),
+    (WriteTimeout, KafkaPython, KAFKA_PYTHON_TIMEOUT),
+    (WriteTimeout, Java, JAVA_TIMEOUT),
+    (WriteTimeout, FranzGo, FRANZ_GO_TIMEOUT),
+    (WriteTimeout, KafkaJs, KAFKAJS_TIMEOUT),
+    (ReadTimeout, Librdkafka, LIBRDKAFKA_TIMEOUT),
+    (ReadTimeout, KafkaPython, KAFKA_PYTHON_TIMEOUT),
+    (ReadTimeout, Java, JAVA_TIMEOUT),
+    (ReadTimeout, FranzGo, FRANZ_GO_TIMEOUT),
+    (ReadTimeout, KafkaJs, KAFKAJS_TIMEOUT),
+    (SetupTimeout, Java, "Try socket.connection.setup.timeout.ms=1000."),
+    (SetupTimeout, FranzGo, "Try kgo.DialTimeout(2 * time.Second)."),
+    (
+        ReconnectBackoff,
+        FranzGo,
+        "Let kgo.RetryBackoffFn return 1 s, and try kgo.MetadataMinAge(1 * time.Second).",
+    ),
     (OffsetReset, KafkaPython, "Set auto_offset_reset='earliest'."),
-    (OffsetReset, FranzGo, "Use kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())."),
+    (OffsetReset, FranzGo, "Use kgo.ConsumeStartOffset(kgo.NewOffset().AtStart())."),
     (OffsetReset, KafkaJs, "Subscribe with fromBeginning: true."),
     (OffsetReset, Any, "Set auto.offset.reset=earliest."),
     (CommitAfterWork, Any, "Commit an offset only after the output of its record is acknowledged."),
     (CheckDeliveries, Any, "Check the result of each send, and commit only after it has succeeded."),
+    // Its consumer stops for good if the coordinator dies during a commit.
+    (Transactions, KafkaJs, NO_ADVICE),
     (Transactions, Any, "To write each result once, send it and commit its offset in one transaction."),
     (
         EndTransactions,
@@ -83,9 +103,10 @@ fn library_of(client: &ClientName) -> ClientLibrary {
         "apache-kafka-java" => Java,
         "kafka-python" => KafkaPython,
         "kgo" => FranzGo,
+        "kafkajs" => KafkaJs,
         "milena" => Milena,
         name if name == "librdkafka" || name.starts_with("confluent-kafka") => Librdkafka,
-        // kafkajs sends no name. This is its default client.id.
+        // The default client.id of kafkajs, which the journal recognizes only in a group.
         "" if client.id == "kafkajs" => KafkaJs,
         _ => Any,
     }
@@ -95,5 +116,25 @@ fn library_of(client: &ClientName) -> ClientLibrary {
 pub(super) fn advice(remedy: Remedy, client: Option<&ClientName>) -> Option<&'static str> {
     let library = client.map_or(Any, library_of);
     let fits = |row: &&(Remedy, ClientLibrary, &str)| row.0 == remedy && [library, Any].contains(&row.1);
-    ADVICE.iter().find(fits).map(|(_, _, text)| *text)
+    ADVICE.iter().find(fits).map(|(_, _, text)| *text).filter(|text| *text != NO_ADVICE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_uses_the_words_of_the_library() {
+        let cases = [
+            (Idempotence, "confluent-kafka-python", Some("Set enable.idempotence=true.")),
+            (Idempotence, "kafkajs", Some("Create the producer with idempotent: true.")),
+            (WriteTimeout, "confluent-kafka-go", Some(LIBRDKAFKA_TIMEOUT)),
+            (WriteTimeout, "another-library", None),
+            (Transactions, "kafkajs", None),
+        ];
+        for (remedy, library, expected) in cases {
+            let client = ClientName { library: library.to_owned(), ..ClientName::default() };
+            assert_eq!(advice(remedy, Some(&client)), expected, "{remedy:?} for {library}");
+        }
+    }
 }

@@ -15,7 +15,7 @@ pub(crate) type Millis = u64;
 pub struct ClientName {
     /// Its client.id.
     pub id: String,
-    /// The name of its library (KIP-511). Empty if the client has not sent it.
+    /// The name of its library (KIP-511). Empty if the client has not sent it, unless its assignor shows that it is kafkajs.
     pub library: String,
     /// The version of its library. Empty if the client has not sent it.
     pub version: String,
@@ -24,7 +24,11 @@ pub struct ClientName {
 impl fmt::Display for ClientName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.id.is_empty() { "a client without a client.id" } else { &self.id })?;
-        if self.library.is_empty() { Ok(()) } else { write!(f, " ({} {})", self.library, self.version) }
+        match (self.library.as_str(), self.version.as_str()) {
+            ("", _) => Ok(()),
+            (library, "") => write!(f, " ({library})"),
+            (library, version) => write!(f, " ({library} {version})"),
+        }
     }
 }
 

@@ -366,6 +366,16 @@ impl Witness {
         state.members.insert(key, (member, Arc::clone(&self.connection)));
     }
 
+    /// Recognizes kafkajs, which does not send its name, by the name of its assignor.
+    pub(crate) fn record_assignor(&self, assignor: &str) {
+        if assignor == "RoundRobinAssigner"
+            && let Some((client, _)) = self.journal.state.lock().clients.get_mut(self.client.0)
+            && client.name.library.is_empty()
+        {
+            "kafkajs".clone_into(&mut client.name.library);
+        }
+    }
+
     pub(crate) fn record_metadata_request(&self) {
         if let Some((client, _)) = self.journal.state.lock().clients.get_mut(self.client.0) {
             client.metadata_broker = Some(self.broker);
