@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use milena_collections::SortedSet;
+
 use super::Log;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
@@ -11,6 +13,9 @@ use crate::fs::{SharedFileSystem, StagedFile, is_out_of_descriptors, is_transien
 use crate::leader_epoch::{EpochEntry, LeaderEpochCheckpointFile};
 use crate::producer_state::{SNAPSHOT_SUFFIX, stage_snapshot, write_snapshot};
 use crate::segment::{LogSegment, segment_file};
+
+/// An open reads a segment of this size about as fast as a snapshot, and a close needs longer to write one.
+const SHORT_SEGMENT_BYTES: u64 = 64 * 1024;
 
 /// The files to sync for a flush. [`sync`](Self::sync) needs no lock on the log, so appends continue. Afterwards, pass it to
 /// [`Log::complete_flush`].
@@ -74,8 +79,8 @@ pub(crate) struct PendingClose {
 impl PendingClose {
     pub(crate) fn sync_files(&self) -> Result<()> {
         self.flush.segments.iter().try_for_each(|segment| segment.sync())?;
-        // Recovery may start at the snapshot, and then does not rebuild the entries before it.
-        if self.snapshot.is_some() && !self.flush.has(&self.active) {
+        // The next open may start at the snapshot, and then does not rebuild the entries before it.
+        if !self.flush.has(&self.active) {
             self.active.txn_index.sync()?;
         }
         let mut staged = self.epochs.iter().chain(&self.snapshot);
@@ -191,7 +196,7 @@ impl Log {
     /// # Errors
     /// Like [`flush`](Self::flush). The caller must not write the clean shutdown file then.
     pub fn close(&mut self) -> Result<()> {
-        let Some(pending) = self.begin_close()? else { return Ok(()) };
+        let Some(pending) = self.begin_close(false)? else { return Ok(()) };
         pending.sync_files()?;
         pending.rename_files()?;
         pending.sync_dirs()?;
@@ -199,7 +204,10 @@ impl Log {
     }
 
     /// Stops all appends, and writes what a closed log needs, without a sync. Returns `None` if nothing is left to do.
-    fn begin_close(&mut self) -> Result<Option<PendingClose>> {
+    ///
+    /// One of many logs gets no snapshot if its active segment is short. The next open reads the producers from that segment, as after a
+    /// crash.
+    fn begin_close(&mut self, is_one_of_many: bool) -> Result<Option<PendingClose>> {
         self.check_not_poisoned()?;
         self.poisoned = Some("the log was closed".to_owned());
         self.active.seal()?;
@@ -213,11 +221,14 @@ impl Log {
             // The truncated file may still be longer on disk.
             flush.segments.push(Arc::clone(&self.active));
         }
-        let snapshots = self.snapshot_offsets()?;
+        let is_short = is_one_of_many && self.active.size() <= SHORT_SEGMENT_BYTES;
+        let base = self.active.base_offset();
+        let snapshots = if is_short && base == 0 { SortedSet::new() } else { self.snapshot_offsets()? };
+        let is_replayed = is_short && (base == 0 || snapshots.contains(&base));
         let stage = || {
             stage_snapshot(&*self.fs, &segment_file(&self.dir, end, SNAPSHOT_SUFFIX), &self.producer_state)
         };
-        let snapshot = (!snapshots.contains(&end)).then(stage).transpose()?;
+        let snapshot = (!is_replayed && !snapshots.contains(&end)).then(stage).transpose()?;
         let epochs = flush.epochs.file.stage(&flush.epochs.entries, flush.epochs.flush)?;
         let has_older_snapshots = snapshot.is_some() && !snapshots.is_empty();
         Ok(Some(PendingClose {
@@ -230,9 +241,9 @@ impl Log {
     }
 
     /// The first step of [`close`](Self::close), if the parent directory is synced already.
-    pub(crate) fn begin_close_in_synced_dir(&mut self) -> Result<Option<PendingClose>> {
+    pub(crate) fn begin_close_in_synced_dir(&mut self, is_one_of_many: bool) -> Result<Option<PendingClose>> {
         self.flush_state.parent_synced = true;
-        self.begin_close()
+        self.begin_close(is_one_of_many)
     }
 
     /// The last step of [`close`](Self::close), when all is durable.

@@ -54,11 +54,13 @@ impl LogManager {
         // Sync the directory once for all logs.
         let failed = FirstError(Mutex::new(self.fs.sync_dir(&self.dir).at(&self.dir)));
         let threads = self.options.recovery_threads;
-        let begun = failed.each(self.logs(), threads, |handle| {
+        let logs = self.logs();
+        let are_many = logs.len() >= self.options.volume_sync_logs;
+        let begun = failed.each(logs, threads, |handle| {
             // Wait for a compaction that replaces segments: it changes the size of the log.
             let _files = handle.change_files();
             let mut log = handle.log().lock();
-            let pending = log.begin_close_in_synced_dir()?;
+            let pending = log.begin_close_in_synced_dir(are_many)?;
             Ok((
                 (handle.topic_partition().clone(), log.to_closed()),
                 pending.map(|pending| (Arc::clone(&handle), pending)),

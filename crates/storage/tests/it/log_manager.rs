@@ -584,6 +584,11 @@ fn roll_during_retention_does_not_fail_appends() {
     assert!(handle.delete_old_segments(NOW, || 60).unwrap() > 3);
 }
 
+/// Three records. Those of partition 0 make its segment long.
+fn batch_of(partition: i32) -> Batch {
+    Batch::numbered(&"a".repeat(if partition == 0 { 30_000 } else { 1 }), 3).produced_by(7, 0, 0)
+}
+
 /// Three logs with records that are not synced.
 fn unsynced_logs(volume_sync_logs: usize) -> (FaultyFileSystem, LogManager) {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
@@ -596,7 +601,11 @@ fn unsynced_logs(volume_sync_logs: usize) -> (FaultyFileSystem, LogManager) {
     let manager =
         LogManager::open(Arc::new(disk.clone()), Path::new("data"), options, |_| LogConfig::default(), NOW)
             .unwrap();
-    fill(&manager, 3);
+    for partition in 0..3 {
+        let name = TopicPartition::new("t", partition);
+        let handle = manager.get_or_create(&name, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
+        append(&mut handle.log().lock(), &batch_of(partition)).unwrap();
+    }
     (disk, manager)
 }
 
@@ -632,14 +641,12 @@ fn log_34_marker_of_a_shutdown_comes_after_all_data() {
             assert!(is_clean || !is_done, "{plan:?}");
             assert!(!is_clean || next.logs().len() == 3, "{plan:?} after {operations}");
             for handle in next.logs().into_iter().filter(|_| is_clean) {
-                let log = handle.log().lock();
+                let (mut log, partition) = (handle.log().lock(), handle.topic_partition().partition);
                 assert_eq!((read_all(&log, 1 << 20).len(), log.integrity()), (3, LogIntegrity::Intact));
                 assert!(text(&fs, log.dir().join("leader-epoch-checkpoint")).starts_with("0\n1\n"));
-                assert!(
-                    !read_file(&*fs, &log.dir().join("00000000000000000003.snapshot"), 1_000)
-                        .unwrap()
-                        .is_empty()
-                );
+                let has_snapshot = fs.exists(&log.dir().join("00000000000000000003.snapshot"));
+                assert_eq!(has_snapshot, partition == 0 || volume_sync_logs == 4);
+                assert!(append(&mut log, &batch_of(partition)).unwrap().duplicate, "the producer is known");
             }
             if is_done {
                 break;
