@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use milena_broker::{
-    BrokerError, ClientTraffic, ClusterError, EmbeddedCluster, FindingKind, ReportRequest, Scenario, Verdict,
+    BrokerError, ClientTraffic, ClusterError, EmbeddedCluster, FindingKind, Program as _, ReportRequest,
+    Scenario, Verdict,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -26,6 +27,8 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 const COMPARE_INTERVAL: Duration = Duration::from_millis(400);
 /// How long a program may take to end after SIGTERM. Kubernetes allows the same.
 const GRACE: Duration = Duration::from_secs(30);
+/// The feed stays steady for this time after a scenario. Otherwise the work on its rest would look like a stall that the fault has caused.
+const STEADY_AFTER_FAULT: Duration = Duration::from_secs(3);
 /// The brokers handle the last requests of a program that has ended in this time.
 const LAST_REQUESTS: Duration = Duration::from_millis(300);
 /// The silence after which a program that has committed its input has no more work.
@@ -61,11 +64,14 @@ impl CheckPlan {
         let playing = async {
             let played = play.await;
             run.is_playing.store(false, Ordering::Relaxed);
-            run.feed.write_rest_at_once();
             // The report has the error of a scenario.
             if played.is_err() {
                 process.has_no_more_work.store(true, Ordering::Relaxed);
             }
+            if run.feed.written() > 0 && !run.feed.is_written() && !process.is_done() {
+                sleep(STEADY_AFTER_FAULT).await;
+            }
+            run.feed.write_rest_at_once();
             Ok(())
         };
         let ((), has_hung) = tokio::try_join!(playing, run.watch())?;
@@ -175,7 +181,7 @@ impl Run<'_> {
                     *longest = self.process.running_time().max(*longest);
                 }
             }
-            if milena_broker::Program::is_done(self.process) || (!is_playing && self.feed.written() == 0) {
+            if self.process.is_done() || (!is_playing && self.feed.written() == 0) {
                 break false;
             }
             let Some(silence) = traffic.time_without_faults.min(traffic.time_without_records) else {

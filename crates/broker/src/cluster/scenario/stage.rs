@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::catalog::Program;
 use crate::cluster::{ClusterError, EmbeddedCluster};
-use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work};
+use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work, to_millis};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a client that works gets to show what a scenario needs. Most libraries commit every 5 s.
@@ -227,13 +227,16 @@ impl Stage<'_> {
     /// Heals the cluster, and waits until the clients of `touched` work again: on these partitions after `since`, or on any from now on.
     pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), Halt> {
         self.restore().await?;
-        let healed_at = Some(self.now());
-        if !self.until(self.timeout, |status| find_idle(status, touched, since, healed_at).is_none()).await
+        // A client can be without a connection while it backs off. A program tells by itself when it is done.
+        let patience =
+            if self.program.is_some() { self.timeout / 2 } else { NEED_TIMEOUT.min(self.timeout / 2) };
+        let healed = Some(Healed { at: self.now(), ends_count_at: self.now() + to_millis(patience) });
+        if !self.until(self.timeout, |status| find_idle(status, touched, since, healed).is_none()).await
             && !self.is_program_done()
         {
             let status = self.status();
-            if let Some(client) = find_idle(&status, touched, since, healed_at)
-                .and_then(|work| status.clients.get(work.client.0))
+            if let Some(client) =
+                find_idle(&status, touched, since, healed).and_then(|work| status.clients.get(work.client.0))
             {
                 return Err(Halt::Stuck(client.name.clone()));
             }
@@ -251,12 +254,20 @@ impl Stage<'_> {
     }
 }
 
+/// The end of a fault.
+#[derive(Debug, Clone, Copy)]
+struct Healed {
+    at: Millis,
+    /// From then on, a client that has closed its connections is not waited for.
+    ends_count_at: Millis,
+}
+
 /// Returns work that its client has not taken up again. See [`Stage::finish`].
 fn find_idle<'a>(
     status: &JournalStatus,
     touched: &'a [Work],
     since: Millis,
-    healed_at: Option<Millis>,
+    healed: Option<Healed>,
 ) -> Option<&'a Work> {
     touched.iter().find(|before| {
         let Some(client) = status.clients.get(before.client.0) else { return false };
@@ -266,10 +277,10 @@ fn find_idle<'a>(
             // A program can replace a client with one of another name.
             (work.client == before.client || !client.is_connected)
                 && work.role == before.role
-                && (healed_at.is_some_and(|at| work.last_at > at) || (work.last_at > since && is_touched()))
+                && (healed.is_some_and(|healed| work.last_at > healed.at)
+                    || (work.last_at > since && is_touched()))
         };
-        // A client that gives up on a silent broker can be without a connection for a while. So its end counts only after the fault.
         !(status.work.iter().any(has_resumed)
-            || (client.has_ended && healed_at.is_some_and(|at| status.now > at + STEADY_MS)))
+            || (client.has_ended && healed.is_some_and(|healed| status.now > healed.ends_count_at)))
     })
 }
