@@ -41,7 +41,7 @@ impl<'a> HtmlRun<'a> {
         let findings = &self.report.findings;
         let failing = findings.iter().find(|finding| finding.fails).map(|finding| &*finding.summary);
         let other = self.report.gaps.first().or(findings.first().map(|finding| &finding.summary));
-        failing.or(self.program_failure).or(other.or(self.notes.first()).map(String::as_str))
+        self.program_failure.or(failing).or(other.or(self.notes.first()).map(String::as_str))
     }
 }
 

@@ -22,7 +22,7 @@ fn report(text: &str) -> Report {
             "step_ms": 2500,
             "faults": [{ "what": text, "brokers": [2], "from_ms": 2000, "to_ms": null }],
             "leaders": [leader(0, 2), leader(2500, -1), leader(5000, 3)],
-            "rates": [{ "client": name, "written": [100, 0, 25, 100], "read": [0, 0, 0, 0] }],
+            "rates": [{ "client": name, "written": [50, 0, 25, 5000], "read": [0, 0, 0, 0] }],
         },
     });
     serde_json::from_value(report).unwrap()
@@ -57,8 +57,8 @@ fn control_09_file_has_the_evidence_and_the_time_line() {
         r#"class="leaderless" style="left:25.00%;width:25.00%""#,
         r#"class="b3" style="left:50.00%;width:50.00%""#,
         r#"viewBox="0 0 4.000 100""#,
-        "M0 100V0h1V100h1V50h1V0h1V100z",
-        ">up to 40<",
+        "M0 100V50h1V100h1V75h1V0h1V100z",
+        ">40 (bursts up to 2,000 are cut)<",
     ] {
         assert!(html.contains(part), "{part}");
     }

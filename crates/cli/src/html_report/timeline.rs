@@ -147,23 +147,29 @@ fn write_rates(f: &mut Formatter<'_>, axis: &TimeAxis, report: &Report) -> fmt::
             }
         }
     }
-    write_rows(
-        f,
-        "Records per second <small>on a square-root scale</small>",
-        &rows,
-        |f, &(verb, steps, peak)| {
-            let width = axis.end_ms as f64 / step_ms as f64;
-            write!(
-                f,
-                r#"<div class="rate {verb}"><svg viewBox="0 0 {width:.3} 100" preserveAspectRatio="none" "#
-            )?;
-            f.write_str(r#"aria-hidden="true"><path d="M0 100"#)?;
-            for records in steps {
-                // A burst after a fault can be a hundred times the usual rate, which must stay visible.
-                write!(f, "V{:.0}h1", 100.0 - 100.0 * (*records as f64 / peak as f64).sqrt())?;
-            }
-            let peak = count(peak.saturating_mul(1000).div_ceil(step_ms));
-            write!(f, r#"V100z"/></svg><small>up to {peak}</small></div>"#)
-        },
-    )
+    write_rows(f, "Records per second", &rows, |f, &(verb, steps, peak)| {
+        let width = axis.end_ms as f64 / step_ms as f64;
+        write!(
+            f,
+            r#"<div class="rate {verb}"><svg viewBox="0 0 {width:.3} 100" preserveAspectRatio="none" "#
+        )?;
+        f.write_str(r#"aria-hidden="true"><path d="M0 100"#)?;
+        let top = scale_top(steps).min(peak);
+        for records in steps {
+            write!(f, "V{:.0}h1", 100.0 - 100.0 * (*records as f64 / top as f64).min(1.0))?;
+        }
+        let rate = |records: u64| count(records.saturating_mul(1000).div_ceil(step_ms));
+        write!(f, r#"V100z"/></svg><small>{}"#, rate(top))?;
+        if peak > top {
+            write!(f, " (bursts up to {} are cut)", rate(peak))?;
+        }
+        f.write_str("</small></div>")
+    })
+}
+
+/// Returns twice the median of the steps with records. A burst can be a hundred times the usual rate, which must stay visible.
+fn scale_top(steps: &[u64]) -> u64 {
+    let mut busy: Vec<u64> = steps.iter().copied().filter(|records| *records > 0).collect();
+    busy.sort_unstable();
+    busy.get(busy.len() / 2).map_or(1, |median| median.saturating_mul(2))
 }
