@@ -102,7 +102,8 @@ test('silent_leader_hides_only_its_partitions', async () => {
 test('ui_15_fault_ends_without_the_page', async () => {
   const ui = await breakable();
   const page = await open(ui, 'faults?for=500');
-  const [response] = await Promise.all([page.waitForResponse(/api\/faults/), button(field(page, 'Broker 3'), 'Kill').click()]);
+  const isKill = (response) => response.request().postDataJSON()?.command === 'kill';
+  const [response] = await Promise.all([page.waitForResponse(isKill), button(field(page, 'Broker 3'), 'Kill').click()]);
   assert.deepEqual([response.status(), response.request().postDataJSON()], [200, { command: 'kill', broker: 3, for_ms: 500 }]);
   await page.goto('about:blank');
   await ui.control('delay', 1, 1, '--for', '100ms');
@@ -112,17 +113,20 @@ test('ui_15_fault_ends_without_the_page', async () => {
 
 test('ui_32_scenario_is_played_and_its_findings_are_shown', async () => {
   const ui = await breakable();
-  await eventually(() => api(ui, 'topics', { name: 'careless', partitions: 1, replicas: 3 }));
-  const producer = launch(MILENA, ['produce', '-b', ui.bootstrap, '-t', 'careless', '--rate', 50, '-X', 'enable.idempotence=false', '-X', 'client.id=<b>bold']);
+  const topic = await eventually(async () => {
+    const name = `careless-${Date.now()}`;
+    return api(ui, 'topics', { name, partitions: 1, replicas: 3 }).then(() => name);
+  });
+  const producer = launch(MILENA, ['produce', '-b', ui.bootstrap, '-t', topic, '--rate', 50, '-X', 'enable.idempotence=false', '-X', 'client.id=<b>bold']);
   producer.child.stdin.end(Array.from({ length: 20_000 }, (_, number) => `${number}\n`).join(''));
   const page = await open(ui, 'faults');
   await field(page, 'Scenario').selectOption('lost-acknowledgements');
-  await field(page, 'Topic of the scenario').selectOption('careless');
+  await field(page, 'Topic of the scenario').selectOption(topic);
   await button(page, 'Play').click();
   await expectText(field(page, 'Findings'), /after lost-acknowledgements[^]*twice<b>bold .* twice[^]*idempotence/);
   await producer.stop();
   await expectText(rowsOf(page, 'What happened'), /Scenario lost-acknowledgements has ended/);
-  const refused = await request(ui, '/api/faults', { json: { command: 'records', topic: 'careless' } });
+  const refused = await request(ui, '/api/faults', { json: { command: 'records', topic } });
   assert.match(`${refused.status} ${refused.body}`, /^400 .*only the commands of `milena cluster`/);
 });
 
