@@ -126,7 +126,8 @@ async fn wait_for_cluster(dir: &Path) -> anyhow::Result<ControlClient> {
 async fn wait_for_port(dir: &Path) -> anyhow::Result<Option<ControlClient>> {
     let deadline = Instant::now() + PORT_TIMEOUT;
     loop {
-        match async { ControlClient::connect(&ControlPort::find(dir)?).await }.await {
+        let connect = async { ControlClient::connect(&ControlPort::find(dir)?).await };
+        match connect.await {
             Ok(client) => return Ok(Some(client)),
             Err(error) if error.kind() == io::ErrorKind::Unsupported => return Err(error.into()),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {

@@ -60,9 +60,15 @@ impl Executor {
                 let scenario =
                     scenario.parse::<Scenario>().map_err(|error| ControlError::invalid(error.to_string()))?;
                 let mut play = cluster.play(scenario, topic.as_deref());
-                play = seed.into_iter().fold(play, |play, seed| play.seed(seed));
-                play = hold_ms.into_iter().fold(play, |play, ms| play.hold(duration(ms)));
-                play = timeout_ms.into_iter().fold(play, |play, ms| play.timeout(duration(ms)));
+                if let Some(seed) = seed {
+                    play = play.seed(seed);
+                }
+                if let Some(ms) = hold_ms {
+                    play = play.hold(duration(ms));
+                }
+                if let Some(ms) = timeout_ms {
+                    play = play.timeout(duration(ms));
+                }
                 self.journal.lock().check_room()?;
                 cluster.reset_client_silences();
                 let handle = self.journal.lock().begin(command.clone(), None, now_ms(), None);
@@ -193,7 +199,9 @@ async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, Clus
         }
         Command::WaitForGroup { group, members, caught_up, timeout_ms } => {
             let mut wait = cluster.wait_for_group(&group).timeout(timeout(timeout_ms));
-            wait = members.into_iter().fold(wait, |wait, count| wait.members(count));
+            if let Some(count) = members {
+                wait = wait.members(count);
+            }
             json!({ "group": if caught_up { wait.caught_up() } else { wait }.await? })
         }
         other => unreachable!("the session or `execute` runs {other:?}"),
@@ -216,7 +224,9 @@ async fn report(
     if is_exactly_once {
         request = request.exactly_once();
     }
-    request = max_stall_ms.into_iter().fold(request, |request, ms| request.max_stall(duration(ms)));
+    if let Some(ms) = max_stall_ms {
+        request = request.max_stall(duration(ms));
+    }
     let report = request.await.map_err(control_error)?;
     Ok(json!({ "is_clean": report.is_clean(), "text": report.to_string(), "report": report }))
 }

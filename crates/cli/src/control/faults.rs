@@ -75,7 +75,7 @@ fn intercept_action(action: NamedAction) -> InterceptAction {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(super) fn control_error(error: ClusterError) -> ControlError {
     let kind = match error {
         ClusterError::TimedOut { .. } => ControlErrorKind::TimedOut,
