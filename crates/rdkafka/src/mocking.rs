@@ -243,7 +243,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
             });
         });
         self.0.replace_fault(MockFault::Versions, |cluster| {
-            cluster.intercept(Intercept::on(ApiKey::ApiVersions).clients_only(), action)
+            cluster.intercept(Intercept::on(ApiKey::ApiVersions), action)
         })
     }
 

@@ -73,7 +73,7 @@ impl EmbeddedCluster {
                     Ok(Ok(Ok(value))) => return Ok(value),
                     Ok(Ok(Err(found))) => instead = found,
                     Ok(Err(ClusterError::UnknownTopic(_))) => {
-                        "the topic does not exist".clone_into(&mut instead)
+                        "the topic does not exist".clone_into(&mut instead);
                     }
                     Ok(Err(ClusterError::TimedOut { what, .. })) => instead = format!("missing: {what}"),
                     Ok(Err(error)) => return Err(error),

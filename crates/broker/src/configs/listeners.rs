@@ -75,7 +75,7 @@ impl DeclaredListeners {
         let mut items = list_items(value);
         match name {
             "listeners" => {
-                self.all = Some(items.map(parse_listener).collect::<Result<_, _>>().map_err(invalid)?)
+                self.all = Some(items.map(parse_listener).collect::<Result<_, _>>().map_err(invalid)?);
             }
             "advertised.listeners" => {
                 self.advertised = items.map(parse_advertised).collect::<Result<_, _>>().map_err(invalid)?;
@@ -84,7 +84,7 @@ impl DeclaredListeners {
             "process.roles" => self.is_controller = Some(items.any(|role| role == "controller")),
             "inter.broker.listener.name" => self.inter_broker_name = as_name(),
             "security.inter.broker.protocol" => {
-                self.inter_broker_protocol = as_name().filter(|name| name != "PLAINTEXT")
+                self.inter_broker_protocol = as_name().filter(|name| name != "PLAINTEXT");
             }
             _ => return Ok(false),
         }

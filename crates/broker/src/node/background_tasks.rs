@@ -101,7 +101,10 @@ impl Drop for Background {
 
 /// A change of `log.cleaner.backoff.ms` counts from the next pause.
 async fn clean_logs(broker: Arc<BrokerContext>) {
-    while broker.config.log_cleaner_enable {
+    if !broker.config.log_cleaner_enable {
+        return;
+    }
+    loop {
         let dynamic = broker.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
         sleep(
             dynamic.unwrap_or(broker.config.log_cleaner_backoff).clamp(Duration::from_millis(1), MAX_TIMEOUT),

@@ -34,7 +34,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     setup.config.telemetry_receiver = page.receiver();
     let in_directory = || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
     if let Some(brokers) = args.brokers.or_else(in_directory).or((args.secured || args.stdio).then_some(1)) {
-        return several::run(&global, args, setup, brokers, &stop, &page).await;
+        return Box::pin(several::run(&global, args, setup, brokers, &stop, &page)).await;
     }
     let config = setup.config.clone();
     try_ports(&global.data, config.listeners.iter().map(|listener| listener.bind))?;

@@ -47,7 +47,7 @@ impl FeedFile {
             });
             match key_end {
                 Some((end, skipped)) => {
-                    records.push(NewRecord::new(line[..end].to_vec(), line[end + skipped..].to_vec()))
+                    records.push(NewRecord::new(line[..end].to_vec(), line[end + skipped..].to_vec()));
                 }
                 None if line.is_empty() => {}
                 None => records.push(NewRecord::new(lines_before.to_string(), line.to_vec())),

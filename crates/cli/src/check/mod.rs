@@ -145,7 +145,7 @@ async fn run_all(
         runs.push(run);
         if has_never_worked && !(waiting.is_empty() && tasks.is_empty()) {
             bar.suspend(|| {
-                say("the program neither fetched nor wrote, so the other scenarios are not played")
+                say("the program neither fetched nor wrote, so the other scenarios are not played");
             });
             break;
         }

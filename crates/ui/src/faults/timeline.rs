@@ -151,7 +151,7 @@ fn silent_brokers(cluster: &WatchedCluster) -> Vec<i32> {
     for fault in cluster.faults.iter().filter(|fault| fault.ended_at.is_none()) {
         match fault.command {
             Command::Kill { broker } | Command::Pause { broker } | Command::BlackHole { broker } => {
-                silent.push(broker)
+                silent.push(broker);
             }
             // The faults of a scenario show only in the states of the brokers.
             Command::Play { .. } => {

@@ -97,7 +97,7 @@ pub(super) fn join_places(mut places: Vec<Evidence>) -> Vec<Evidence> {
         let is_same_partition = (&next.topic, next.partition) == (&joined.topic, joined.partition);
         match (&mut joined.offsets, next.offsets) {
             (Some((_, last)), Some((first, next_last))) if is_same_partition && first <= *last + 1 => {
-                *last = next_last.max(*last)
+                *last = next_last.max(*last);
             }
             (None, None) if is_same_partition => {}
             _ => return false,
