@@ -165,6 +165,15 @@ impl Sim {
         for topic in self.registry.cluster_state().topics.keys() {
             self.note_log_config(topic, &mut self.history());
         }
+        // A broker that has missed the deletion of the topic gives its replicas the defaults.
+        let mut history = self.history();
+        if !history.deleted.is_empty() {
+            let (config, known) =
+                (self.log_config(TOPIC), history.cluster.log_configs.entry(TOPIC.to_owned()).or_default());
+            if !known.contains(&config) {
+                known.push(config);
+            }
+        }
     }
 
     fn note_log_config(&self, topic: &str, history: &mut History) {
