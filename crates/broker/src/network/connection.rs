@@ -159,7 +159,9 @@ impl<'a> Connection<'a> {
 
     fn log_end(&self, end: &Result<(), ConnectionEnd>) {
         let ConnectionSession { address, listener, trace, .. } = &*self.session;
-        trace.close(matches!(end, Ok(()) | Err(ConnectionEnd::Gone)) && !*self.shared.stopping.borrow());
+        // A kill drops the sender, which also ends the reader without an error.
+        let is_stopping = self.shared.stopping.has_changed().is_err() || *self.shared.stopping.borrow();
+        trace.close(matches!(end, Ok(()) | Err(ConnectionEnd::Gone)) && !is_stopping);
         match end {
             // The timeouts of the connection have ended, but the client has done nothing wrong.
             Err(_) if self.cut.as_ref().is_some_and(CutProbe::is_cut) => {

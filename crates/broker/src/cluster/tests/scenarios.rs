@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use milena_protocol::ApiKey;
+use milena_protocol::messages::MetadataRequest;
 use milena_protocol::records::Seal;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -83,6 +84,17 @@ async fn check_01_lost_acknowledgements_double_records_on_one_broker() {
     assert_eq!((doubled, counted(&cluster, FindingKind::Twice).await), (3, 3));
     cluster.report().await.unwrap().assert_clean();
     assert_eq!(cluster.report().exactly_once().await.unwrap().verdict, Verdict::Failed);
+}
+
+#[tokio::test]
+async fn check_03_kill_does_not_count_as_a_close_by_the_client() {
+    let cluster = start(1).await;
+    cluster.start_journal();
+    let mut connection = connect(cluster.bootstrap().parse().unwrap()).await.unwrap();
+    connection.call(12, &MetadataRequest::default()).await.unwrap();
+    cluster.kill(1).unwrap();
+    cluster.wait("its end", |cluster| !cluster.journal.status().clients[0].is_connected).await.unwrap();
+    assert!(!cluster.journal.status().clients[0].has_ended);
 }
 
 #[tokio::test]
