@@ -1,6 +1,6 @@
 //! The findings about consumers: skipped records, and keys that are missing or repeated in the output.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -213,7 +213,17 @@ pub(super) fn compare_keys(
         );
         let finding = Finding::new(FindingKind::Missing, client.clone(), count, summary).at(places);
         let known = explained(FindingKind::Lost, output) + explained(FindingKind::Skipped, input);
-        findings.push(explain_missing(facts, finding, &missing, known));
+        let in_output = facts.logs.values().filter(|log| log.topic == output).flat_map(|log| &log.records);
+        let written: HashSet<_> = in_output.filter_map(|record| record.key.as_ref()).collect();
+        let uncommitted =
+            inputs.keys().filter(|key| !outputs.contains_key(*key) && written.contains(*key)).count();
+        findings.push(if uncommitted * 2 > missing.len() {
+            finding.because(format!(
+                "The program wrote {uncommitted} of them in a transaction that was not committed."
+            ))
+        } else {
+            explain_missing(facts, finding, &missing, known)
+        });
     }
     let extra = outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
     let extra: Vec<_> = extra.collect();
@@ -233,6 +243,23 @@ pub(super) fn compare_keys(
     findings
 }
 
+/// The number of these records that no fetch has returned, although one began at a later offset.
+fn count_jumped(facts: &Facts, records: &[(JournalPartition, i64)]) -> usize {
+    let mut fetches = SortedMap::<JournalPartition, Fetches<'_>>::new();
+    for (event, fetch) in facts.fetches() {
+        fetches.entry(fetch.partition).or_default().push((event, fetch));
+    }
+    let gaps_of = |(partition, fetches): (&JournalPartition, &Fetches<'_>)| {
+        let furthest = fetches.iter().map(|(_, fetch)| fetch.from).max().unwrap_or(0);
+        (*partition, unsent(0..furthest, fetches))
+    };
+    let gaps: SortedMap<_, _> = fetches.iter().map(gaps_of).collect();
+    let is_in_gap = |(partition, offset): &&(JournalPartition, i64)| {
+        gaps.get(partition).is_some_and(|gaps| gaps.iter().any(|gap| gap.contains(offset)))
+    };
+    records.iter().filter(is_in_gap).count()
+}
+
 fn explain_missing(
     facts: &Facts,
     finding: Finding,
@@ -241,6 +268,13 @@ fn explain_missing(
 ) -> Finding {
     if known >= finding.count {
         return finding.probably("They are probably the lost or skipped records.");
+    }
+    let jumped = count_jumped(facts, missing);
+    if jumped * 2 > missing.len() {
+        let cause = format!(
+            "No client was sent {jumped} of them, and a fetch began behind them: the group probably had no valid offset."
+        );
+        return finding.probably(cause).mended_by(Remedy::OffsetReset);
     }
     let committed: SortedMap<_, _> =
         commits(facts).map(|(_, commit)| (commit.partition, commit.offset)).collect();

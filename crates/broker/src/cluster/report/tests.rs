@@ -329,6 +329,18 @@ fn check_05_skipped_counts_data_that_no_client_got() {
 }
 
 #[test]
+fn check_06_missing_keys_name_their_cause() {
+    let (mut reset, mut open) = (History::new(), History::new());
+    reset.expect_keys().fetch(0..0).feed("abc").look_up().fetch(3..3);
+    open.expect_keys().feed("a").fetch(0..1).begin(OUT, "a").commit(1);
+    for (history, text) in [(reset, "had no valid offset"), (open, "transaction that was not committed")] {
+        let report = history.report();
+        let missing = report.findings.iter().find(|finding| finding.kind == Missing).unwrap();
+        assert!(missing.cause.as_ref().unwrap().contains(text), "{missing:?}");
+    }
+}
+
+#[test]
 fn check_06_keys_are_compared_in_committed_records() {
     check(&[
         ("all there", |h| h.expect_keys().feed("aab").write("baxa", -1, true), &[]),
