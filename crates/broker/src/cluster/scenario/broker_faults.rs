@@ -86,10 +86,23 @@ impl Stage<'_> {
         let (leader, touched) = self.choose_leader(&work)?;
         let (held, held_at) = (self.hold_replication(leader, &work), self.now());
         let is_hurt = |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
-        if !self.wait_for_need(|status| status.work.iter().any(is_hurt)).await {
+        // The first write may be the marker of a transaction. The client then waits for it, and sends no record.
+        let holds_a_write = || {
+            touched
+                .iter()
+                .filter_map(|work| self.cluster.leader_replica(&self.topic_of(work), work.partition.number))
+                .any(|replica| replica.reader().log_end_offset() > replica.high_watermark())
+        };
+        let is_needed = |status: &JournalStatus| status.work.iter().any(is_hurt) || holds_a_write();
+        let mut has_need = self.wait_for_need(is_needed).await;
+        if has_need {
+            sleep(self.hold.unwrap_or(UNREPLICATED_HOLD)).await;
+            // The followers may have had that write already.
+            has_need = self.wait_for_need(is_needed).await;
+        }
+        if !has_need {
             return not_tested(format!("no client wrote to broker {leader} while it had no followers"));
         }
-        sleep(self.hold.unwrap_or(UNREPLICATED_HOLD)).await;
         let since = self.kill(leader)?;
         self.wait_for_failover(leader).await?;
         drop(held);
