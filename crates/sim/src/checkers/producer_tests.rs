@@ -89,9 +89,9 @@ fn refresh_after_refusals(history: &mut History, brokers: Vec<i32>) {
     repeat(
         history,
         &[
+            ExchangeKind::Metadata { brokers },
             ExchangeKind::Refusal,
             ExchangeKind::Refresh { may_create: false },
-            ExchangeKind::Metadata { brokers },
         ],
     );
 }
