@@ -1,6 +1,6 @@
 //! `milena check`: runs a program through the scenarios of the embedded cluster, and reports what it lost, doubled or waited for.
 //!
-//! Start with [`run`]. Each scenario has its own cluster, process and feed (`run.rs`), and several run side by side. The scenarios and
+//! Start with [`run()`]. Each scenario has its own cluster, process and feed (`run.rs`), and several run side by side. The scenarios and
 //! the findings are those of `milena_broker`.
 
 mod feed;
