@@ -173,7 +173,7 @@ pub(crate) struct SeenLeader {
     pub(crate) is_internal: bool,
 }
 
-/// Whom a fault keeps from working. The time of such a fault is not the client's stall.
+/// The brokers or clients that a fault keeps from working. The time of such a fault is not the client's stall.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Hindrance {
     /// A careful client could go on.
