@@ -1,0 +1,35 @@
+<!-- Compiles and formats the classes. packages/build writes the jars. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>milena</groupId>
+  <artifactId>milena-kafka-classes</artifactId>
+  <version>1</version>
+  <properties>
+    <work>${project.basedir}/../../target/package-tests/classes</work>
+    <maven.compiler.release>17</maven.compiler.release>
+    <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+  </properties>
+  <dependencies>
+    <dependency>
+      <groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter-api</artifactId><version>5.14.5</version>
+      <scope>provided</scope>
+    </dependency>
+  </dependencies>
+  <build>
+    <directory>${work}</directory>
+    <plugins>
+      <plugin><artifactId>maven-resources-plugin</artifactId><version>3.5.0</version></plugin>
+      <plugin>
+        <artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version>
+        <configuration>
+          <parameters>true</parameters>
+          <compilerArgs><arg>-Xlint:all</arg><arg>-Xdoclint:all,-missing</arg><arg>-Werror</arg></compilerArgs>
+        </configuration>
+      </plugin>
+      <plugin>
+        <groupId>com.spotify.fmt</groupId><artifactId>fmt-maven-plugin</artifactId><version>2.29</version>
+        <configuration><additionalSourceDirectories><folder>tests</folder></additionalSourceDirectories></configuration>
+      </plugin>
+    </plugins>
+  </build>
+</project>

@@ -1,0 +1,31 @@
+package milena.kafka;
+
+import org.junit.jupiter.api.extension.ExtensionContext;
+
+/**
+ * A cluster that ends with the context whose store has it. JUnit before 5.13 closes only a {@code
+ * CloseableResource}.
+ */
+@SuppressWarnings("deprecation")
+record ScopedCluster(KafkaCluster cluster)
+    implements AutoCloseable, ExtensionContext.Store.CloseableResource {
+  static final ExtensionContext.Namespace NAMESPACE =
+      ExtensionContext.Namespace.create(ScopedCluster.class);
+
+  @Override
+  public void close() {
+    cluster.stop();
+  }
+
+  /** Adds the end of the brokers' log to the error of a failed test. */
+  static void explainFailure(ExtensionContext context, KafkaCluster cluster) {
+    Throwable error = context.getExecutionException().orElse(null);
+    if (error != null
+        && cluster.isRunning()
+        && !String.valueOf(error.getMessage()).contains(BrokerProcess.LOG_TITLE)) {
+      Throwable log = new ClusterException("process", BrokerProcess.LOG_TITLE + cluster.getLogs());
+      log.setStackTrace(new StackTraceElement[0]);
+      error.addSuppressed(log);
+    }
+  }
+}
