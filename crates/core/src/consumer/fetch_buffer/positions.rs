@@ -132,7 +132,10 @@ impl FetchBuffer {
                 position.offset <= start.offset
                     && progress.handled.is_none_or(|handled| handled.offset < position.offset)
             } else {
-                start.offset <= position.offset
+                // After a truncation or a reset, the position is before the record, and its offset stands for another one.
+                let is_read = !origin.is_known()
+                    || progress.position.is_some_and(|next| position.offset <= next.offset);
+                is_read && start.offset <= position.offset
             };
             if is_valid {
                 progress.handled = Some(position);

@@ -278,6 +278,19 @@ fn offsets_are_stored_again_after_a_truncation() {
 }
 
 #[test]
+fn consumer_82_record_from_before_a_truncation_is_not_stored() {
+    let (buffer, [id, _]) = buffer();
+    buffer.require_store();
+    buffer.push(id, 1, fetched(0, 0));
+    let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
+        panic!()
+    };
+    buffer.set_position(id, &partition(0), FetchPosition::new(0), Uuid::ZERO);
+    buffer.store(&partition(0), FetchPosition::new(1), polled.record_origin());
+    assert_eq!(buffer.handled()[0].1.offset, 0);
+}
+
+#[test]
 fn buffer_counts_its_partitions_and_queued_records() {
     let (buffer, [id, _]) = buffer();
     for offset in 0..4 {
