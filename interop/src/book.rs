@@ -9,6 +9,9 @@ struct Start;
 #[doc = include_str!("../../docs/produce.md")]
 struct Produce;
 
+#[doc = include_str!("../../docs/service.md")]
+struct Service;
+
 #[doc = include_str!("../../docs/consume.md")]
 struct Consume;
 

@@ -1,51 +1,74 @@
-//! Handles each partition in its own task, so that a slow partition does not delay the others.
+//! A service that charges orders: concurrently, in order for each customer, with retries and dead letters.
 //!
-//! `cargo run -p milena --example partition_tasks`
+//! `cargo run -p milena --example process`
 #![allow(clippy::print_stdout, reason = "an example")]
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use milena::consumer::{OffsetReset, PartitionReader};
-use milena::{BoxError, Consumer, Producer, Record};
+use milena::consumer::{OffsetReset, StartAt};
+use milena::processor::{Backoff, HandlerError, Order};
+use milena::{Consumer, ConsumerRecord, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
-use tokio::sync::mpsc;
+use tokio::sync::Semaphore;
+
+const ORDERS: [(&str, &str); 6] =
+    [("ada", "10"), ("bob", "20"), ("eve", "a lot"), ("ada", "11"), ("bob", "21"), ("eve", "31")];
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
-    cluster.create_topic("jobs", 3, 1).await?;
+    cluster.create_topic("orders", 1, 1).await?;
+    cluster.create_topic("orders.dlq", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).build()?;
-    let jobs = (0..3).map(|partition| Record::to("jobs").partition(partition).value("resize"));
-    producer.send_all(jobs).await?.all().await?;
+    let orders = ORDERS.map(|(customer, amount)| Record::to("orders").key(customer).value(amount));
+    producer.send_all(orders).await?.all().await?;
 
-    let builder = Consumer::builder(cluster.bootstrap()).group("workers");
+    let builder = Consumer::builder(cluster.bootstrap()).group("billing");
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
-    consumer.subscribe(["jobs"])?;
-    let mut partitions = consumer.into_partitions();
-    let (report, mut reports) = mpsc::channel(3);
-    let mut finished = Vec::new();
-    while finished.len() < 3 {
-        tokio::select! {
-            reader = partitions.next() => {
-                tokio::spawn(work(reader?.ok_or("the consumer was closed")?, report.clone()));
-            }
-            partition = reports.recv() => finished.extend(partition),
-        }
+    consumer.subscribe(["orders"])?;
+    let (bank, control) =
+        (Bank { is_busy: AtomicBool::new(true), charges: Semaphore::new(0) }, consumer.control());
+    // A real service waits for a signal. This one stops after the five valid orders.
+    let shutdown = bank.charges.acquire_many(5);
+    consumer
+        .process(Order::ByKey)
+        .concurrency(200)
+        .retry(Backoff::exponential(Duration::from_millis(100)).attempts(4))
+        .dead_letter(&producer, "orders.dlq")
+        .run_until(shutdown, async |order| bank.charge(&order).await)
+        .await?;
+
+    let counts = ["records-succeeded-total", "retries-total", "dead-letters-total"]
+        .map(|name| control.metrics().get(name));
+    assert_eq!(counts, [Some(5.0), Some(1.0), Some(1.0)]);
+    let mut reader = Consumer::builder(cluster.bootstrap()).build()?;
+    reader.assign([(TopicPartition::new("orders.dlq", 0), StartAt::Beginning)])?;
+    let letter = reader.stream().next().await.ok_or("the consumer was closed")??;
+    println!("the dead letter `{}` has these headers:", letter.value_str()?);
+    for header in &letter.headers {
+        println!("  {}: {}", header.key, String::from_utf8_lossy(&header.value.unwrap_or_default()));
     }
-    partitions.close(Duration::from_secs(30)).await?;
-    finished.sort_unstable();
-    assert_eq!(finished, [0, 1, 2]);
     Ok(())
 }
 
-/// Ends when the partition is revoked. After an error, `Partitions::next` returns the partition again.
-async fn work(mut reader: PartitionReader, report: mpsc::Sender<i32>) -> Result<(), BoxError> {
-    while let Some(jobs) = reader.poll().await? {
-        for job in &jobs {
-            println!("partition {}: {}", jobs.partition, job?.value_str()?);
+struct Bank {
+    is_busy: AtomicBool,
+    /// Gets a permit for each charge.
+    charges: Semaphore,
+}
+
+impl Bank {
+    async fn charge(&self, order: &ConsumerRecord) -> Result<(), HandlerError> {
+        let customer = order.key_str().map_err(HandlerError::permanent)?;
+        // No retry can repair an invalid amount, so this order becomes a dead letter at once.
+        let amount: u32 = order.parse_value(serde_json::from_slice).map_err(HandlerError::permanent)?;
+        if self.is_busy.swap(false, Ordering::Relaxed) {
+            println!("{customer}: the bank is busy. Only the orders of this customer wait for the retry");
+            return Err("the bank is busy".into());
         }
-        reader.commit().await?;
-        report.send(jobs.partition).await?;
+        println!("{customer}: charged {amount}");
+        self.charges.add_permits(1);
+        Ok(())
     }
-    Ok(())
 }

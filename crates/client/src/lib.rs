@@ -5,6 +5,7 @@
 //! | send records | [`Producer`] |
 //! | read partitions | [`Consumer`] |
 //! | read topics as a member of a consumer group | [`GroupConsumer`] |
+//! | run a service with concurrent handlers, retries and dead letters | `GroupConsumer::process`, with the feature `processor` |
 //! | read topics as a queue, and acknowledge each record | [`ShareConsumer`] |
 //! | manage topics, settings, groups, transactions, ACLs, quotas and users | [`Admin`] |
 //! | use these clients without `async` | [`blocking`] |
@@ -167,6 +168,8 @@ pub mod consumer;
 pub mod engines;
 pub mod metadata;
 pub mod metrics;
+#[cfg(feature = "processor")]
+pub mod processor;
 pub mod producer;
 pub mod properties;
 pub mod record;
@@ -194,6 +197,8 @@ mod machine;
 mod meters;
 mod process;
 mod receive_buffer;
+#[cfg(feature = "opentelemetry")]
+mod trace_context;
 mod transport;
 
 pub use admin::client::{Admin, AdminBuilder};

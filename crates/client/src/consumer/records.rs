@@ -38,7 +38,9 @@ pub struct ConsumerRecords {
     /// higher than the last offset plus one.
     pub next_offset: i64,
     /// The first offset to return. The first batch may contain earlier records, and the last one later ones.
-    from: i64,
+    pub(crate) from: i64,
+    #[cfg(feature = "processor")]
+    last_leader_epoch: Option<i32>,
     batches: Vec<AnyRecordBatch>,
     bookmark: Bookmark,
     origin: BatchOrigin,
@@ -69,6 +71,14 @@ pub struct ConsumerRecord {
     /// The headers in order; a key may occur more than once.
     pub headers: Headers,
     /// Keeps a commit of this record from affecting a later assignment, or a new topic with the same name.
+    pub(crate) origin: RecordOrigin,
+}
+
+/// The position after handled records, with the poll that has returned them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HandledPosition {
+    pub(crate) offset: i64,
+    pub(crate) leader_epoch: Option<i32>,
     pub(crate) origin: RecordOrigin,
 }
 
@@ -122,6 +132,18 @@ impl ConsumerRecord {
         })
     }
 
+    /// Returns the trace context that the sender has written into the headers, read by OpenTelemetry's global propagator. It is empty if
+    /// there is none. Needs the feature `opentelemetry`.
+    #[cfg(feature = "opentelemetry")]
+    pub fn trace_context(&self) -> opentelemetry::Context {
+        crate::trace_context::extract(&self.headers)
+    }
+
+    #[inline]
+    pub(crate) fn position_after(&self) -> HandledPosition {
+        HandledPosition { offset: self.offset + 1, leader_epoch: self.leader_epoch, origin: self.origin }
+    }
+
     fn text<'a>(&self, what: &str, bytes: Option<&'a Bytes>) -> Result<&'a str> {
         str::from_utf8(bytes.map_or(&[], |bytes| bytes)).map_err(|error| {
             let Self { topic, partition, offset, .. } = self;
@@ -164,6 +186,8 @@ impl From<&ConsumerRecord> for RecordBuf {
 impl ConsumerRecords {
     pub(crate) fn new(fetched: FetchedBatches) -> Self {
         let record_origin = fetched.record_origin();
+        #[cfg(feature = "processor")]
+        let last_leader_epoch = fetched.last_leader_epoch();
         let TopicPartition { topic, partition } = fetched.partition;
         Self {
             topic,
@@ -171,6 +195,8 @@ impl ConsumerRecords {
             high_watermark: fetched.high_watermark,
             next_offset: fetched.next_offset,
             from: fetched.from,
+            #[cfg(feature = "processor")]
+            last_leader_epoch,
             batches: fetched.batches,
             bookmark: fetched.bookmark,
             origin: fetched.origin,
@@ -184,6 +210,34 @@ impl ConsumerRecords {
     /// The partition stops until a seek.
     pub fn iter(&self) -> ConsumerRecordsIter<'_> {
         ConsumerRecordsIter { records: self, cursor: Cursor::default() }
+    }
+
+    #[cfg(feature = "processor")]
+    pub(crate) fn position_after(&self) -> HandledPosition {
+        HandledPosition {
+            offset: self.next_offset,
+            leader_epoch: self.last_leader_epoch,
+            origin: self.record_origin,
+        }
+    }
+
+    /// Creates a poll of partition 0 of the topic `t`.
+    #[cfg(test)]
+    pub(crate) fn for_test(offsets: std::ops::Range<i64>, batches: Vec<u8>) -> Self {
+        let batches = milena_protocol::records::AnyRecordBatches::new(batches.into());
+        Self {
+            topic: Arc::from("t"),
+            partition: 0,
+            high_watermark: offsets.end,
+            next_offset: offsets.end,
+            from: offsets.start,
+            #[cfg(feature = "processor")]
+            last_leader_epoch: None,
+            batches: batches.collect::<Result<_, _>>().expect("whole batches"),
+            bookmark: Bookmark::default(),
+            origin: BatchOrigin::default(),
+            record_origin: RecordOrigin::default(),
+        }
     }
 
     /// Returns the records of a batch. If polls return it in parts, each continues where the one before has stopped.
@@ -316,7 +370,7 @@ fn unusable_record(partition: &TopicPartition, offset: i64, text: String) -> Err
 
 #[cfg(test)]
 mod tests {
-    use milena_protocol::records::{AnyRecordBatches, BatchBuilder, Seal};
+    use milena_protocol::records::{BatchBuilder, Seal};
 
     use super::*;
 
@@ -330,19 +384,7 @@ mod tests {
     }
 
     fn records(from: i64, batches: Vec<u8>) -> ConsumerRecords {
-        let batches = AnyRecordBatches::new(batches.into()).collect::<Result<_, _>>().expect("whole batches");
-        let (topic, partition) = (Arc::from("t"), 0);
-        ConsumerRecords {
-            topic,
-            partition,
-            high_watermark: 12,
-            next_offset: 12,
-            from,
-            batches,
-            bookmark: Bookmark::default(),
-            origin: BatchOrigin::default(),
-            record_origin: RecordOrigin::default(),
-        }
+        ConsumerRecords::for_test(from..12, batches)
     }
 
     /// Two records in a compressed message of format 1, at 10 and 11, with LogAppendTime 5000: as the Java client writes them,

@@ -111,6 +111,9 @@ impl Producer {
     /// This rarely waits: only while the topic's metadata is missing or buffer.memory is full, and for at most max.block.ms. If
     /// this future is dropped before it completes, the record is not queued.
     ///
+    /// With the feature `opentelemetry`, the global propagator writes the current context into the headers. It replaces that of a
+    /// forwarded record.
+    ///
     /// ```compile_fail
     /// #![deny(unused_must_use)]
     /// # async fn run(producer: milena::Producer) -> milena::Result<()> {
@@ -278,6 +281,10 @@ impl Producer {
     /// The fast path of `send`, for a known topic and an open batch with room. None if `send` needs the slow path.
     #[inline]
     fn append_to_open(&self, record: &Record<'_>, choice: &mut PartitionChoice) -> Option<Delivery> {
+        #[cfg(feature = "opentelemetry")]
+        if crate::trace_context::is_active() {
+            return None;
+        }
         let view = self.shared.metadata().view();
         let topic = view.cluster.topic(record.topic)?;
         if let Some(extensions) = &self.extensions {
@@ -349,10 +356,18 @@ impl Producer {
         }
     }
 
-    /// Calls the interceptors, if there are any. Returns all headers of the record.
+    /// Adds the trace context, and calls the interceptors. Returns all headers of the record, unless there is nothing to add.
     fn intercept(&self, record: &Record<'_>) -> Option<Headers> {
-        let extensions = self.extensions.as_ref().filter(|extensions| !extensions.interceptors.is_empty())?;
-        Some(extensions.interceptors.headers_of(record))
+        #[cfg(feature = "opentelemetry")]
+        let traced = crate::trace_context::inject(record);
+        #[cfg(not(feature = "opentelemetry"))]
+        let traced = None;
+        match self.extensions.as_ref().filter(|extensions| !extensions.interceptors.is_empty()) {
+            Some(extensions) => {
+                Some(extensions.interceptors.headers_of(&with_headers(*record, traced.as_ref())))
+            }
+            None => traced,
+        }
     }
 
     async fn wait_on_metadata(&self, record: &Record<'_>, deadline: Instant) -> Result<()> {

@@ -134,6 +134,11 @@ impl FetchedBatches {
         RecordOrigin { topic_id: self.topic_id, id: self.origin.id }
     }
 
+    /// Returns the leader epoch to commit with [`next_offset`](Self::next_offset).
+    pub fn last_leader_epoch(&self) -> Option<i32> {
+        self.epochs.1
+    }
+
     /// No batches, at a position.
     pub(super) fn empty(partition: TopicPartition, topic_id: Uuid, position: FetchPosition) -> Self {
         Self {

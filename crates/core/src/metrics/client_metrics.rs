@@ -22,6 +22,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 /// Reads current values, such as the free memory, into the copy of the sensors from which a snapshot is made.
 type Probe = Box<dyn Fn(&mut Sensors) + Send + Sync>;
 
+/// Adds metrics that only some clients of a kind have to a snapshot. It gets the client's labels and the time.
+pub type MetricsExtension = Box<dyn Fn(&mut Metrics, &MetricLabels, Instant) + Send + Sync>;
+
 /// The metrics of a client, shared by its driver and its callers. No other lock is taken under the lock of the sensors.
 pub struct ClientMetrics {
     labels: MetricLabels,
@@ -29,6 +32,7 @@ pub struct ClientMetrics {
     source: OnceLock<(MetricsRole, Probe)>,
     wall_clock: OnceLock<WallClock>,
     observer: OnceLock<TrafficObserver>,
+    extension: OnceLock<MetricsExtension>,
 }
 
 /// All sensors of a client. A clone shares the sets until they change, so a snapshot holds the lock only briefly.
@@ -72,6 +76,7 @@ impl ClientMetrics {
             source: OnceLock::new(),
             wall_clock: OnceLock::new(),
             observer: OnceLock::new(),
+            extension: OnceLock::new(),
         }
     }
 
@@ -88,6 +93,11 @@ impl ClientMetrics {
     /// Sets the observer. Only the first call has an effect.
     pub fn set_observer(&self, observer: TrafficObserver) {
         self.observer.get_or_init(|| observer);
+    }
+
+    /// Sets the extension. Only the first call has an effect.
+    pub fn set_extension(&self, extension: MetricsExtension) {
+        self.extension.get_or_init(|| extension);
     }
 
     /// Passes a measurement to the observer. The sensors must not be locked.
@@ -133,6 +143,9 @@ impl ClientMetrics {
             labels: self.labels.with("version", env!("CARGO_PKG_VERSION")),
             value: 1.0,
         });
+        if let Some(extension) = self.extension.get() {
+            extension(&mut metrics, &self.labels, now);
+        }
         for (group, scope, rows) in role.tables() {
             sensors.client().record(SensorId::MetricCount, (metrics.iter().len() + rows.len()) as f64);
             sensors.for_each(scope, &self.labels, |labels, set| {

@@ -9,5 +9,5 @@ mod client_metrics;
 mod sensor;
 
 pub(crate) use catalog::MetricsRole;
-pub use client_metrics::{ClientMetrics, Sensors, Traffic, TrafficObserver};
+pub use client_metrics::{ClientMetrics, MetricsExtension, Sensors, Traffic, TrafficObserver};
 pub use sensor::{SensorId, SensorWriter};

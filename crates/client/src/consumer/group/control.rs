@@ -13,7 +13,7 @@ use milena_core::requests::OffsetAndMetadata;
 use milena_metrics::Metrics;
 
 use crate::clock::Clock;
-use crate::consumer::records::ConsumerRecord;
+use crate::consumer::records::{ConsumerRecord, HandledPosition};
 use crate::consumer::standalone::{ConsumerControl, check_start};
 use crate::error::{Error, Result};
 use crate::metadata::unless_refused;
@@ -66,7 +66,7 @@ impl GroupControl {
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
-        let (partition, offset) = (partition_of(last_handled), offset_after(last_handled));
+        let (partition, offset) = (partition_of(last_handled), offset_of(last_handled.position_after()));
         check_start(&partition, StartAt::Offset(offset.offset), true)?;
         self.commit_scope(CommitScope::Records([(partition, (offset, last_handled.origin))].into())).await
     }
@@ -161,14 +161,22 @@ impl GroupControl {
 
     /// Like [`GroupConsumer::store`](super::GroupConsumer::store).
     pub fn store(&self, last_handled: &ConsumerRecord) {
+        self.store_position(&partition_of(last_handled), last_handled.position_after());
+    }
+
+    pub(crate) fn store_position(&self, partition: &TopicPartition, position: HandledPosition) {
         if self.clock.process.is_forked() {
             return;
         }
-        self.handle.store_record(
-            &partition_of(last_handled),
-            &offset_after(last_handled),
-            last_handled.origin,
-        );
+        self.handle.store_record(partition, &offset_of(position), position.origin);
+    }
+
+    /// From now on, only stored records count as handled.
+    #[cfg(feature = "processor")]
+    pub(crate) fn require_store(&self) {
+        if !self.clock.process.is_forked() {
+            self.handle.require_store();
+        }
     }
 
     /// Returns the identity of the current membership. It changes before the callbacks of a rebalance run.
@@ -276,8 +284,8 @@ fn owned(partition: &TopicPartition, is_owned: bool) -> Result<()> {
     }
 }
 
-fn offset_after(record: &ConsumerRecord) -> OffsetAndMetadata {
-    OffsetAndMetadata::from(record.offset + 1).leader_epoch(record.leader_epoch)
+fn offset_of(position: HandledPosition) -> OffsetAndMetadata {
+    OffsetAndMetadata::from(position.offset).leader_epoch(position.leader_epoch)
 }
 
 fn partition_of(record: &ConsumerRecord) -> TopicPartition {

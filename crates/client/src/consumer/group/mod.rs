@@ -318,8 +318,8 @@ impl GroupConsumer {
     /// [control](Self::control).
     ///
     /// **A record counts as handled when the stream is asked for the next one.** `for_each_concurrent`, `buffered`, `chunks` and
-    /// spawned tasks ask before the work has ended, so a crash would skip records. With them, set `enable.auto.offset.store=false`,
-    /// and [store](GroupControl::store) the finished records in their order: `buffered` keeps it, `for_each_concurrent` does not.
+    /// spawned tasks ask before the work has ended, so a crash would skip records. For concurrent work, use `process`, with the
+    /// feature `processor`.
     ///
     /// Dropping the stream loses no records: the next poll returns those that the stream has not returned.
     pub fn stream(&mut self) -> GroupStream<'_> {

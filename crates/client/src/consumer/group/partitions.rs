@@ -1,9 +1,12 @@
 //! [`Partitions`]: reads each partition in its own task.
 
 use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
+use milena_core::consumer::group::ReaderRight;
 
 use super::{GroupConsumer, GroupControl, PollGuard};
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
@@ -62,7 +65,9 @@ impl Partitions {
         let control = &self.consumer.control;
         let _poll = PollGuard::new(control, None);
         match control.unless_refused(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
-            Some(Ok(partition)) => Ok(Some(PartitionReader { control: control.clone(), partition })),
+            Some(Ok(partition)) => {
+                Ok(Some(PartitionReader { control: control.clone(), partition, is_dropped: Arc::default() }))
+            }
             Some(Err(error)) => Err(error),
             None => control.ended(),
         }
@@ -89,8 +94,10 @@ impl Partitions {
 /// Outside of a rebalance, max.poll.interval.ms does not notice a reader that hangs while [`Partitions::next`] or another reader waits.
 #[derive(Debug)]
 pub struct PartitionReader {
-    control: GroupControl,
+    pub(crate) control: GroupControl,
     partition: TopicPartition,
+    /// Keeps the futures of this reader from following the next reader of the partition.
+    is_dropped: Arc<AtomicBool>,
 }
 
 impl PartitionReader {
@@ -113,6 +120,33 @@ impl PartitionReader {
         let fetched = poll_fn(|cx| handle.poll_fetched(&self.partition, cx, self.control.clock.now()));
         let polled = self.control.unless_refused(fetched).await?;
         Ok(polled.transpose()?.map(ConsumerRecords::new))
+    }
+
+    /// Completes when the partition is revoked or [lost](Self::lost), without a poll. Finish your work, commit, and drop the reader.
+    ///
+    /// The future does not borrow the reader, so it can wait beside [`poll`](Self::poll), or in another task.
+    pub fn revoked(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.wait_for_right(|right| right != ReaderRight::Read)
+    }
+
+    /// Completes when the partition may have another owner, so that commits fail. Cancel your work. It also completes when the consumer is
+    /// closed, and when the reader is dropped.
+    pub fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.wait_for_right(|right| right == ReaderRight::Nothing)
+    }
+
+    fn wait_for_right(&self, is_awaited: fn(ReaderRight) -> bool) -> impl Future<Output = ()> + Send + use<> {
+        let (control, partition) = (self.control.clone(), self.partition.clone());
+        let is_dropped = Arc::clone(&self.is_dropped);
+        async move {
+            while !control.clock.process.is_forked() {
+                let changed = control.handle.listen_to_reader_rights();
+                if is_awaited(control.handle.reader_right(&partition)) || is_dropped.load(Ordering::Acquire) {
+                    return;
+                }
+                changed.await;
+            }
+        }
     }
 
     /// Commits all records that [`poll`](Self::poll) has returned.
@@ -141,6 +175,7 @@ impl Drop for PartitionReader {
         if self.control.clock.process.is_forked() {
             return;
         }
+        self.is_dropped.store(true, Ordering::Release);
         self.control.handle.end_reading(&self.partition, self.control.clock.now());
     }
 }

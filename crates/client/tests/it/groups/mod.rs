@@ -5,6 +5,7 @@ mod commits;
 mod controls;
 mod lag;
 mod many_members;
+mod processing;
 mod queues;
 mod reading;
 mod transactions;

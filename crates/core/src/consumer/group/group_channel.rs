@@ -11,7 +11,7 @@ use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchBuffer, FetchedBatches};
 use crate::error::{Error, Result};
-use crate::sync::{AtomicU64, Mutex, MutexGuard, Ordering};
+use crate::sync::{AtomicU64, Event, Mutex, MutexGuard, Ordering};
 use crate::time::Instant;
 
 /// The maximum number of errors that wait for polls.
@@ -151,6 +151,8 @@ pub(super) struct GroupChannel {
     buffer: Arc<FetchBuffer>,
     /// From this time on, the session may have ended. The driver moves it in each turn, so it passes while the process is frozen.
     readable_until: AtomicU64,
+    /// Notified when a reader loses a right.
+    pub(super) reader_rights: Event,
 }
 
 impl GroupChannel {
@@ -159,6 +161,7 @@ impl GroupChannel {
             state: Mutex::new(ChannelState { member, ..Default::default() }),
             buffer: Arc::clone(buffer),
             readable_until: AtomicU64::new(Instant::FAR_FUTURE.as_nanos()),
+            reader_rights: Event::new(),
         }
     }
 
@@ -180,6 +183,7 @@ impl GroupChannel {
     pub(super) fn close(&self) {
         self.update(|state| state.is_closed = true);
         self.wake_held_readers();
+        self.reader_rights.notify(usize::MAX);
     }
 
     /// Waits while the session may have ended. A revocation also wakes the task.
@@ -316,6 +320,7 @@ impl GroupChannel {
         self.buffer.revoke(partitions);
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Commit));
         self.wake_held_readers();
+        self.reader_rights.notify(usize::MAX);
     }
 
     /// Forgets these partitions with their positions (field_31).
@@ -323,6 +328,7 @@ impl GroupChannel {
         self.buffer.remove(partitions);
         self.lock().released.clear();
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Nothing));
+        self.reader_rights.notify(usize::MAX);
     }
 
     /// Replaces dropped readers whose backoff is over. Returns when the next one is.
@@ -352,7 +358,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// What a reader may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ReaderRight {
+pub enum ReaderRight {
+    /// It reads and commits.
     Read,
     /// The partition is revoked, and the rebalance waits for the reader.
     Commit,

@@ -26,6 +26,7 @@ use crate::error::Result;
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
 use crate::requests::OffsetAndMetadata;
 use crate::signal::Signal;
+use crate::sync::EventListener;
 use crate::time::{Instant, WallClock};
 
 /// A close keeps this part of its timeout for the last commit and for leaving the group.
@@ -354,10 +355,22 @@ impl GroupHandle {
         self.consumer.poll_batches(Some(partition), cx)
     }
 
+    /// Returns what the reader of a partition may do now.
+    pub fn reader_right(&self, partition: &TopicPartition) -> ReaderRight {
+        let state = self.channel.lock();
+        state.reader_right(partition).filter(|_| !state.is_closed).unwrap_or(ReaderRight::Nothing)
+    }
+
+    /// Returns a future that completes when a reader of any partition loses a right, or ends.
+    pub fn listen_to_reader_rights(&self) -> EventListener {
+        self.channel.reader_rights.listen()
+    }
+
     /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last confirmed commit.
     pub fn end_reading(&self, partition: &TopicPartition, now: Instant) {
         self.consumer.buffer.rewind(partition, self.config.auto_commit);
         self.channel.lock().readers.get_or_insert_default().end_reader(partition, now);
+        self.channel.reader_rights.notify(usize::MAX);
         self.driver().notify();
     }
 }
@@ -440,6 +453,11 @@ impl GroupHandle {
     pub fn committed(&self, partitions: BTreeSet<TopicPartition>, now: Instant) -> PendingCommitted {
         let deadline = now + self.config.consumer.api_timeout;
         self.lookups.submit(|slot| Some(CommittedCall { partitions, deadline, slot }))
+    }
+
+    /// From now on, polls do not mark records as handled, as with `enable.auto.offset.store=false`.
+    pub fn require_store(&self) {
+        self.consumer.buffer.require_store();
     }
 
     /// Like [`store_record`](Self::store_record), for an offset in the current assignment.

@@ -1,0 +1,49 @@
+//! [`DeadLetter`]: a record that has used its attempts, with the headers of Kafka's dead letters (KIP-1191).
+
+use std::sync::Arc;
+
+use milena_core::record::{Header, Record};
+
+use crate::consumer::records::ConsumerRecord;
+use crate::error::Result;
+use crate::producer::client::Producer;
+
+/// A long error must not make the dead letter too large for its topic.
+const MESSAGE_BYTES_MAX: usize = 1_000;
+
+#[derive(Debug)]
+pub(super) struct DeadLetter {
+    pub(super) record: ConsumerRecord,
+    pub(super) attempts: u32,
+    pub(super) message: String,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct DeadLetterTopic {
+    pub(super) producer: Producer,
+    pub(super) name: Arc<str>,
+}
+
+impl DeadLetterTopic {
+    /// Writes a dead letter, and waits for its acknowledgement.
+    pub(super) async fn write(&self, letter: &DeadLetter, group_id: &str) -> Result<()> {
+        let DeadLetter { record, attempts, message } = letter;
+        let (partition, offset, attempts) =
+            (record.partition.to_string(), record.offset.to_string(), attempts.to_string());
+        let headers = [
+            Header::new("__dlq.errors.topic", &*record.topic),
+            Header::new("__dlq.errors.partition", &partition),
+            Header::new("__dlq.errors.offset", &offset),
+            Header::new("__dlq.errors.group", group_id),
+            Header::new("__dlq.errors.delivery.count", &attempts),
+            Header::new("__dlq.errors.message", &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]),
+        ];
+        // With its old timestamp, retention could delete the dead letter at once.
+        let copy = Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);
+        let queued = self.producer.send(copy);
+        // The dead letter stays in the trace of its record, also if the processor runs in another one.
+        #[cfg(feature = "opentelemetry")]
+        let queued = opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());
+        queued.await?.await.map(drop)
+    }
+}

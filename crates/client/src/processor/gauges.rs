@@ -1,0 +1,48 @@
+//! [`WorkCounts`]: the metrics of a processor.
+
+use milena_core::time::Instant;
+use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
+
+/// The state of a processor at the end of a turn.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct WorkCounts {
+    pub(super) in_work: usize,
+    /// Includes the records in work.
+    pub(super) unfinished: usize,
+    pub(super) paused_partitions: usize,
+    pub(super) oldest_admitted_at: Option<Instant>,
+    pub(super) successes: u64,
+    pub(super) retries: u64,
+    pub(super) dead_letters: u64,
+}
+
+impl WorkCounts {
+    /// Returns the counts of a run that has ended.
+    pub(super) fn totals(self) -> Self {
+        Self { in_work: 0, unfinished: 0, paused_partitions: 0, oldest_admitted_at: None, ..self }
+    }
+
+    pub(super) fn add_to(self, metrics: &mut Metrics, labels: &MetricLabels, now: Instant) {
+        use MetricKind::{Counter, Gauge};
+        let waiting = self.unfinished - self.in_work;
+        let oldest_age = self.oldest_admitted_at.map_or(0.0, |at| (now - at).as_secs_f64() * 1e3);
+        #[rustfmt::skip]
+        let rows = [
+            ("records-in-work", Gauge, self.in_work as f64, "Records whose handlers run."),
+            ("records-waiting", Gauge, waiting as f64, "Records that wait for their key, a free handler, a retry or their dead letter."),
+            ("oldest-record-age-ms", Gauge, oldest_age, "Milliseconds since the oldest unfinished record began to wait; 0 without one."),
+            ("partitions-at-bound", Gauge, self.paused_partitions as f64, "Partitions that pause, because too many of their records wait."),
+            ("records-succeeded-total", Counter, self.successes as f64, "Records whose handlers have succeeded."),
+            ("retries-total", Counter, self.retries as f64, "Calls of a handler after a failure."),
+            ("dead-letters-total", Counter, self.dead_letters as f64, "Acknowledged dead letters."),
+        ];
+        metrics.extend(rows.map(|(name, kind, value, help)| Metric {
+            group: "consumer-processor-metrics",
+            name: name.into(),
+            help,
+            kind,
+            labels: labels.clone(),
+            value,
+        }));
+    }
+}

@@ -1,0 +1,31 @@
+//! Runs a handler for each record of a group: concurrently, in order for each key, with retries and dead letters.
+//!
+//! Needs the feature `processor`. Start with [`GroupConsumer::process`](crate::GroupConsumer::process). A program that runs its work
+//! in another way can use the [`OffsetTracker`] alone. Java: Spring Kafka's listener container, Confluent's parallel consumer.
+
+// `Scheduler` makes all decisions, and has no clock and no futures. `Run` passes events to it, and carries out its actions with the
+// consumer's partition readers. An `OffsetWindow` decides which offset of a partition may be committed.
+
+mod builder;
+mod dead_letter;
+mod gauges;
+mod handler;
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod observer;
+mod offset_tracker;
+mod offset_window;
+mod partition_work;
+mod rules;
+mod run;
+mod scheduler;
+#[cfg(feature = "opentelemetry")]
+mod span;
+mod task_pool;
+#[cfg(test)]
+mod tests;
+
+pub use builder::Processor;
+pub use handler::HandlerError;
+pub use offset_tracker::{OffsetTracker, Ticket};
+pub use rules::{Backoff, Order};

@@ -1,0 +1,168 @@
+//! [`PartitionWork`]: the unfinished records of one partition, the order of their keys, and the steps of its release.
+
+use std::collections::hash_map::Entry;
+use std::hash::BuildHasher;
+
+use foldhash::HashMap;
+use foldhash::quality::RandomState;
+use milena_core::time::Instant;
+
+use super::offset_window::{OffsetWindow, Place};
+use super::rules::{Order, WaitingLimit};
+use crate::consumer::records::ConsumerRecord;
+use crate::error::Result;
+
+/// The records that run one after the other. Keys with the same hash share a lane, which only costs concurrency.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct LaneId(u64);
+
+/// An unfinished record.
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) record: ConsumerRecord,
+    /// Counts the records of all partitions. The lowest number starts first, so that commits follow the work closely.
+    pub(super) number: u64,
+    pub(super) admitted_at: Instant,
+    pub(super) failures: u32,
+    /// Set when the record has used its attempts.
+    pub(super) dead_letter: Option<Box<PendingDeadLetter>>,
+    lane: Option<LaneId>,
+    /// The next record of the lane.
+    successor: Option<Place>,
+}
+
+#[derive(Debug)]
+pub(super) struct PendingDeadLetter {
+    /// The handler's last error.
+    pub(super) message: String,
+    pub(super) failed_writes: u32,
+}
+
+/// The steps in which a partition is given up. Each deadline ends its step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WorkPhase {
+    Reading,
+    /// Only the records before `limit` may start.
+    Draining {
+        limit: Place,
+        deadline: Instant,
+    },
+    /// The work has ended. The last commit is in flight if `is_sent`.
+    Committing {
+        is_sent: bool,
+        deadline: Instant,
+    },
+    /// The reader is dropped when the partition is revoked, or when the run ends. Before that, it would come back.
+    Done,
+}
+
+#[derive(Debug)]
+pub(super) struct PartitionWork {
+    pub(super) window: OffsetWindow<Job>,
+    lanes: Lanes,
+    /// The number and the size of the unfinished records.
+    pub(super) unfinished: usize,
+    bytes: usize,
+    /// The handlers and dead letters in work.
+    pub(super) running: usize,
+    /// The place after the highest record that has started.
+    pub(super) started_until: Place,
+    pub(super) phase: WorkPhase,
+    pub(super) is_revoked: bool,
+    /// Whether the reader waits for records.
+    pub(super) is_polling: bool,
+}
+
+#[derive(Debug)]
+struct Lanes {
+    order: Order,
+    /// Random, so that a sender cannot choose keys that share a lane.
+    key_hasher: RandomState,
+    /// The last record of each lane that has unfinished ones.
+    last: HashMap<LaneId, Place>,
+}
+
+impl Lanes {
+    fn lane_of(&self, record: &ConsumerRecord) -> Option<LaneId> {
+        match self.order {
+            Order::ByKey => record.key.as_deref().map(|key| LaneId(self.key_hasher.hash_one(key))),
+            Order::ByPartition => Some(LaneId(0)),
+            Order::Unordered => None,
+        }
+    }
+}
+
+impl PartitionWork {
+    pub(super) fn new(order: Order, phase: WorkPhase) -> Self {
+        Self {
+            window: OffsetWindow::new(),
+            lanes: Lanes { order, key_hasher: RandomState::default(), last: HashMap::default() },
+            unfinished: 0,
+            bytes: 0,
+            running: 0,
+            started_until: Place::default(),
+            phase,
+            is_revoked: false,
+            is_polling: false,
+        }
+    }
+
+    pub(super) fn has_room(&self, limit: WaitingLimit) -> bool {
+        self.window.len() < limit.records && self.bytes < limit.bytes
+    }
+
+    /// Adds the next polled record, if there is one. Returns its place if no earlier record of its lane is unfinished.
+    #[inline]
+    pub(super) fn admit(&mut self, number: u64, now: Instant) -> Result<Option<Place>> {
+        let (mut lane, mut bytes) = (None, 0);
+        let admitted = self.window.admit(|record| {
+            (lane, bytes) = (self.lanes.lane_of(&record), size_of_record(&record));
+            Job { record, number, admitted_at: now, failures: 0, dead_letter: None, lane, successor: None }
+        });
+        let Some(place) = admitted? else { return Ok(None) };
+        self.unfinished += 1;
+        self.bytes += bytes;
+        let predecessor = lane.and_then(|lane| self.lanes.last.insert(lane, place));
+        let Some(predecessor) = predecessor.and_then(|place| self.window.get_mut(place)) else {
+            return Ok(Some(place));
+        };
+        predecessor.successor = Some(place);
+        Ok(None)
+    }
+
+    /// Marks a record as finished. Returns the next record of its lane, with its number.
+    #[inline]
+    pub(super) fn finish(&mut self, place: Place) -> Option<(Place, u64)> {
+        let job = self.window.finish(place)?;
+        self.unfinished -= 1;
+        self.bytes -= size_of_record(&job.record);
+        if let Entry::Occupied(last) = self.lanes.last.entry(job.lane?)
+            && *last.get() == place
+        {
+            last.remove();
+        }
+        Some((job.successor?, self.window.get_mut(job.successor?)?.number))
+    }
+
+    pub(super) fn may_start(&self, place: Place) -> bool {
+        match self.phase {
+            WorkPhase::Reading => true,
+            WorkPhase::Draining { limit, .. } => place < limit,
+            WorkPhase::Committing { .. } | WorkPhase::Done => false,
+        }
+    }
+
+    /// Notes that a record cannot be finished before `at`. If the drain ends before, all later records come again anyway, and none of them starts.
+    pub(super) fn note_delay(&mut self, place: Place, at: Instant) {
+        if let WorkPhase::Draining { limit, deadline } = &mut self.phase
+            && at >= *deadline
+        {
+            *limit = place.min(*limit);
+        }
+    }
+}
+
+fn size_of_record(record: &ConsumerRecord) -> usize {
+    let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_ref().map_or(0, bytes::Bytes::len));
+    key + value + record.headers.encoded_len()
+}

@@ -1,0 +1,94 @@
+//! [`Rules`]: the settings of a processor.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_core::backoff::ExponentialBackoff;
+use milena_core::time::Instant;
+use rand::Rng;
+
+/// Which records run one after the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Order {
+    /// The records with the same key in the same partition. Records without a key have no order.
+    ByKey,
+    /// All records of a partition. So at most one handler runs for each partition.
+    ByPartition,
+    /// No record waits for another one.
+    Unordered,
+}
+
+/// How often a handler is called for a record, and the pauses between the calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub struct Backoff {
+    first_pause: Duration,
+    max_pause: Duration,
+    pub(super) attempts: u32,
+}
+
+impl Backoff {
+    /// Without a pause, a failing handler would use a whole processor.
+    const PAUSE_MIN: Duration = Duration::from_millis(1);
+    /// Keeps the arithmetic of pauses in its range.
+    const PAUSE_MAX: Duration = Duration::from_hours(24 * 365);
+
+    /// Five attempts, with pauses that begin with `first_pause` and double up to 10 s. Each differs by up to 20 % at random.
+    pub const fn exponential(first_pause: Duration) -> Self {
+        Self { first_pause, max_pause: Duration::from_secs(10), attempts: 5 }
+    }
+
+    /// Sets the number of calls for a record, including the first one. With 1 there is no retry, and `u32::MAX` never gives up.
+    pub const fn attempts(mut self, attempts: u32) -> Self {
+        self.attempts = attempts;
+        self
+    }
+
+    /// Sets the pause at which the doubling ends. If it is not longer than the first pause, all pauses are that first one.
+    pub const fn max_pause(mut self, pause: Duration) -> Self {
+        self.max_pause = pause;
+        self
+    }
+
+    /// Returns the pause after this many failures, or None if they have used all attempts.
+    pub(super) fn pause_after(self, failures: u32, rng: &mut impl Rng) -> Option<Duration> {
+        let [first, max] =
+            [self.first_pause, self.max_pause].map(|pause| pause.clamp(Self::PAUSE_MIN, Self::PAUSE_MAX));
+        let has_attempts = failures < self.attempts || self.attempts == u32::MAX;
+        has_attempts.then(|| ExponentialBackoff::new(first, max).after(failures.saturating_sub(1), rng))
+    }
+}
+
+/// The bound on the waiting records of one partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WaitingLimit {
+    pub(super) records: usize,
+    pub(super) bytes: usize,
+}
+
+/// The checked settings, with all defaults.
+#[derive(Clone, Debug)]
+pub(super) struct Rules {
+    pub(super) order: Order,
+    pub(super) concurrency: usize,
+    pub(super) retry: Backoff,
+    pub(super) handler_timeout: Option<Duration>,
+    pub(super) waiting_limit: WaitingLimit,
+    pub(super) dead_letter_topic: Option<Arc<str>>,
+    pub(super) drain_timeout: Duration,
+    /// How long a drained partition waits for its commit.
+    pub(super) commit_timeout: Duration,
+    /// None if the consumer commits automatically.
+    pub(super) commit_interval: Option<Duration>,
+}
+
+impl Rules {
+    /// With an interval of 0, commits without offsets would follow each other without a pause.
+    const COMMIT_INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+    pub(super) fn next_commit_at(&self, now: Instant) -> Instant {
+        self.commit_interval
+            .map_or(Instant::FAR_FUTURE, |interval| now + interval.max(Self::COMMIT_INTERVAL_MIN))
+    }
+}

@@ -1,0 +1,163 @@
+//! [`TaskPool`]: runs many futures within one task, on any executor.
+//!
+//! `FuturesUnordered` allocates for each future, and cannot cancel a single one. Here, the next future reuses the memory of the last one.
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+
+/// Values with small indexes. A new value gets the index that was freed last.
+#[derive(Debug)]
+pub(super) struct Slots<T> {
+    values: Vec<Option<T>>,
+    free: Vec<usize>,
+}
+
+impl<T> Slots<T> {
+    pub(super) fn new() -> Self {
+        Self { values: Vec::new(), free: Vec::new() }
+    }
+
+    pub(super) fn insert(&mut self, value: T) -> usize {
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.values.push(None);
+            self.values.len() - 1
+        });
+        self.values[index] = Some(value);
+        index
+    }
+
+    pub(super) fn remove(&mut self, index: usize) -> Option<T> {
+        let value = self.values.get_mut(index)?.take()?;
+        self.free.push(index);
+        Some(value)
+    }
+
+    pub(super) fn get_mut(&mut self, index: usize) -> Option<&mut T> {
+        self.values.get_mut(index)?.as_mut()
+    }
+
+    /// All indexes are lower than this.
+    pub(super) fn capacity(&self) -> usize {
+        self.values.len()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.values.iter().flatten()
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.values.iter_mut().flatten()
+    }
+}
+
+#[derive(Debug, Default)]
+struct WokenIndexes {
+    /// Each index is here at most once.
+    indexes: VecDeque<usize>,
+    task: Option<Waker>,
+}
+
+fn lock(woken: &Mutex<WokenIndexes>) -> MutexGuard<'_, WokenIndexes> {
+    woken.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Debug)]
+struct IndexWaker {
+    index: usize,
+    is_queued: AtomicBool,
+    woken: Arc<Mutex<WokenIndexes>>,
+}
+
+impl Wake for IndexWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if self.is_queued.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let mut woken = lock(&self.woken);
+        woken.indexes.push_back(self.index);
+        let task = woken.task.take();
+        drop(woken);
+        task.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// A waker for each index, so that a task polls only what was woken. An index may be woken for its previous user.
+#[derive(Debug, Default)]
+pub(super) struct WakeQueue {
+    woken: Arc<Mutex<WokenIndexes>>,
+    wakers: Vec<(Arc<IndexWaker>, Waker)>,
+}
+
+impl WakeQueue {
+    pub(super) fn waker(&mut self, index: usize) -> &Waker {
+        for index in self.wakers.len()..=index {
+            let is_queued = AtomicBool::new(false);
+            let shared = Arc::new(IndexWaker { index, is_queued, woken: Arc::clone(&self.woken) });
+            self.wakers.push((Arc::clone(&shared), Waker::from(shared)));
+        }
+        &self.wakers[index].1
+    }
+
+    /// Returns the index that was woken first. If there is none, the next one wakes the task.
+    pub(super) fn next(&self, cx: &Context<'_>) -> Option<usize> {
+        let mut woken = lock(&self.woken);
+        let Some(index) = woken.indexes.pop_front() else {
+            woken.task = Some(cx.waker().clone());
+            return None;
+        };
+        drop(woken);
+        // A swap, so that the poll sees all that was written before a wake that has found the flag set.
+        self.wakers[index].0.is_queued.swap(false, Ordering::AcqRel);
+        Some(index)
+    }
+}
+
+/// Futures by their index.
+pub(super) struct TaskPool<F> {
+    futures: Vec<Pin<Box<Option<F>>>>,
+    wakes: WakeQueue,
+}
+
+impl<F> TaskPool<F> {
+    pub(super) fn new() -> Self {
+        Self { futures: Vec::new(), wakes: WakeQueue::default() }
+    }
+}
+
+impl<F: Future> TaskPool<F> {
+    /// Adds a future, and polls it once.
+    #[inline]
+    pub(super) fn start(&mut self, index: usize, future: F) -> Option<F::Output> {
+        if index >= self.futures.len() {
+            self.futures.resize_with(index + 1, || Box::pin(None));
+        }
+        self.futures[index].set(Some(future));
+        self.poll(index)
+    }
+
+    pub(super) fn next_woken(&self, cx: &Context<'_>) -> Option<usize> {
+        self.wakes.next(cx)
+    }
+
+    /// Polls a future. Returns its output and drops it if it is complete.
+    #[inline]
+    pub(super) fn poll(&mut self, index: usize) -> Option<F::Output> {
+        let mut cx = Context::from_waker(self.wakes.waker(index));
+        let Poll::Ready(output) = self.futures[index].as_mut().as_pin_mut()?.poll(&mut cx) else {
+            return None;
+        };
+        self.cancel(index);
+        Some(output)
+    }
+
+    pub(super) fn cancel(&mut self, index: usize) {
+        self.futures[index].set(None);
+    }
+}

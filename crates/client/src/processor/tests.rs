@@ -1,0 +1,326 @@
+//! The scheduler in virtual time. The simulation plays it with a cluster.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use milena_core::cluster::TopicPartition;
+use milena_core::time::Instant;
+use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder, Seal};
+
+use super::handler::HandlerError;
+use super::rules::{Backoff, Order, Rules, WaitingLimit};
+use super::scheduler::{Action, ReaderId, Scheduler, Task, TaskId, TaskOutcome};
+use crate::consumer::records::ConsumerRecords;
+use crate::error::{Error, ErrorCode, ErrorKind, Result};
+
+const PAUSE: Duration = Duration::from_secs(1);
+const DRAIN: Duration = Duration::from_secs(10);
+const COMMIT: Duration = Duration::from_secs(3);
+
+fn rules() -> Rules {
+    Rules {
+        order: Order::ByKey,
+        concurrency: 10,
+        retry: Backoff::exponential(PAUSE).max_pause(PAUSE).attempts(2),
+        handler_timeout: None,
+        waiting_limit: WaitingLimit { records: 100, bytes: 1_000 },
+        dead_letter_topic: None,
+        drain_timeout: DRAIN,
+        commit_timeout: COMMIT,
+        commit_interval: None,
+    }
+}
+
+fn with_dead_letters() -> Rules {
+    Rules { dead_letter_topic: Some("dlq".into()), ..rules() }
+}
+
+fn batch(base_offset: i64, key: Option<&[u8]>) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(Vec::new());
+    batch.append(0, key, Some(b"123456789"), &[]);
+    batch.seal(Seal { base_offset, ..Default::default() })
+}
+
+/// Plays the caller of a scheduler. The tests name records by their offsets.
+struct Play {
+    scheduler: Scheduler,
+    reader: ReaderId,
+    now: Instant,
+    /// The tasks in work, and whether each writes a dead letter.
+    tasks: BTreeMap<i64, (TaskId, bool)>,
+    stored: Option<i64>,
+    /// The stored offset at the last commit that has no result yet.
+    committing: Option<Option<i64>>,
+    is_released: bool,
+}
+
+impl Play {
+    fn new(rules: Rules, keys: &str) -> Self {
+        let mut scheduler = Scheduler::new(rules, 1);
+        let reader = scheduler.add_reader(TopicPartition::new("t", 0));
+        let (now, tasks) = (Instant::ORIGIN, BTreeMap::new());
+        let mut play =
+            Self { scheduler, reader, now, tasks, stored: None, committing: None, is_released: false };
+        play.turn();
+        play.poll(0, keys);
+        assert_eq!(play.complete_commit(Ok(())), None, "the start is committed");
+        play
+    }
+
+    /// Each letter is the key of a record. `_` is a record without a key, and `.` an offset without a record.
+    fn poll(&mut self, from: i64, keys: &str) {
+        assert!(self.scheduler.wants_records(self.reader));
+        let records = (from..).zip(keys.bytes()).filter(|(_, key)| *key != b'.');
+        let batches = records.flat_map(|(offset, key)| batch(offset, (key != b'_').then_some(&[key])));
+        let records =
+            ConsumerRecords::for_test(from..from + i64::try_from(keys.len()).unwrap(), batches.collect());
+        self.scheduler.add_records(self.reader, records, self.now);
+        self.turn();
+    }
+
+    fn turn(&mut self) {
+        for _ in 0..2 {
+            self.scheduler.advance(self.now);
+            while let Some(action) = self.scheduler.next_action() {
+                match action {
+                    Action::Poll(_) => {}
+                    Action::Cancel(task) => self.tasks.retain(|_, (running, _)| *running != task),
+                    Action::Store(_, position) => self.stored = Some(position.offset),
+                    Action::Commit => self.committing = Some(self.stored),
+                    Action::Release(_) => self.is_released = true,
+                }
+            }
+            while let Some((id, task)) = self.scheduler.next_task(self.now) {
+                let (offset, is_letter) = match task {
+                    Task::Handle(record) => (record.offset, false),
+                    Task::WriteDeadLetter(letter) => (letter.record.offset, true),
+                };
+                assert!(self.tasks.insert(offset, (id, is_letter)).is_none(), "{offset} runs twice");
+            }
+        }
+    }
+
+    /// Lets the time pass until the scheduler's timeout, and returns how long that was.
+    fn wait(&mut self) -> Duration {
+        let before = std::mem::replace(&mut self.now, self.scheduler.next_timeout());
+        self.turn();
+        self.now - before
+    }
+
+    fn running(&self) -> Vec<i64> {
+        self.tasks.keys().copied().collect()
+    }
+
+    fn complete(&mut self, offset: i64, outcome: TaskOutcome) {
+        let (task, is_letter) = self.tasks.remove(&offset).expect("the record is in work");
+        assert_eq!(is_letter, matches!(outcome, TaskOutcome::Written(_)));
+        self.scheduler.complete_task(task, outcome, self.now);
+        self.turn();
+    }
+
+    fn succeed(&mut self, offsets: &[i64]) {
+        offsets.iter().for_each(|offset| self.complete(*offset, TaskOutcome::Handled(Ok(()))));
+    }
+
+    fn fail(&mut self, offset: i64, error: fn(&'static str) -> HandlerError) {
+        self.complete(offset, TaskOutcome::Handled(Err(error("no money"))));
+    }
+
+    fn revoke(&mut self) {
+        self.scheduler.revoke(self.reader, self.now);
+        self.turn();
+    }
+
+    /// Returns the offset of the commit.
+    fn complete_commit(&mut self, result: Result<()>) -> Option<i64> {
+        let offset = self.committing.take().expect("a commit is in flight");
+        self.scheduler.complete_commit(result, self.now);
+        self.turn();
+        offset
+    }
+
+    fn error(&self) -> Error {
+        self.scheduler.result().expect("the run has ended").expect_err("with an error")
+    }
+}
+
+#[test]
+fn processor_01_position_stops_at_the_oldest_unfinished_record() {
+    let mut play = Play::new(rules(), "ab..c.d..");
+    play.succeed(&[1, 6]);
+    assert_eq!(play.stored, None);
+    play.succeed(&[0]);
+    assert_eq!(play.stored, Some(2));
+    play.poll(9, "..");
+    assert_eq!(play.stored, Some(2), "markers do not pass offset 4");
+    play.succeed(&[4]);
+    assert_eq!(play.stored, Some(11));
+    play.poll(11, ".");
+    assert_eq!(play.stored, Some(12));
+}
+
+#[test]
+fn processor_01_old_records_do_not_commit_offsets_that_come_again() {
+    let mut play = Play::new(rules(), "abcd");
+    play.succeed(&[2, 3]);
+    play.poll(2, "xy");
+    play.succeed(&[0, 1]);
+    assert_eq!((play.stored, play.running()), (Some(2), vec![2, 3]));
+    play.succeed(&[3, 2]);
+    assert_eq!(play.stored, Some(4));
+}
+
+#[test]
+fn processor_01_jump_forward_waits_for_the_earlier_records() {
+    let mut play = Play::new(rules(), "a");
+    play.poll(50, "b");
+    play.succeed(&[50]);
+    assert_eq!(play.stored, None);
+    play.succeed(&[0]);
+    assert_eq!(play.stored, Some(51));
+}
+
+#[test]
+fn processor_02_order_decides_which_records_wait() {
+    for (order, first, then) in [
+        (Order::ByKey, &[0, 2, 3, 4][..], &[1, 2, 3, 4][..]),
+        (Order::ByPartition, &[0], &[1]),
+        (Order::Unordered, &[0, 1, 2, 3, 4], &[1, 2, 3, 4]),
+    ] {
+        let mut play = Play::new(Rules { order, ..rules() }, "aab__");
+        assert_eq!(play.running(), first, "{order:?}");
+        play.succeed(&[0]);
+        assert_eq!(play.running(), then, "{order:?}");
+    }
+}
+
+#[test]
+fn processor_02_retry_holds_its_key_but_no_handler() {
+    let mut play = Play::new(Rules { concurrency: 1, ..rules() }, "aab");
+    play.fail(0, HandlerError::retriable);
+    play.succeed(&[2]);
+    assert_eq!(play.running(), [0; 0]);
+    assert_eq!(play.wait(), PAUSE);
+    play.succeed(&[0, 1]);
+    assert_eq!(play.stored, Some(3));
+}
+
+#[test]
+fn processor_03_partition_pauses_at_each_bound() {
+    for waiting_limit in [WaitingLimit { records: 3, bytes: 1_000 }, WaitingLimit { records: 100, bytes: 30 }]
+    {
+        let mut play = Play::new(Rules { waiting_limit, ..rules() }, "abcde");
+        let other = play.scheduler.add_reader(TopicPartition::new("t", 1));
+        play.turn();
+        assert_eq!(play.running(), [0, 1, 2]);
+        assert!(!play.scheduler.wants_records(play.reader) && play.scheduler.wants_records(other));
+        assert_eq!(play.scheduler.counts().paused_partitions, 1);
+        play.succeed(&[0]);
+        assert_eq!(play.running(), [1, 2, 3]);
+    }
+}
+
+#[test]
+fn processor_04_revocation_finishes_up_to_the_highest_started_record() {
+    let mut play = Play::new(Rules { concurrency: 2, ..rules() }, "aaba");
+    assert_eq!(play.running(), [0, 2]);
+    play.revoke();
+    play.succeed(&[2, 0, 1]);
+    assert_eq!((play.running(), play.is_released), (vec![], false));
+    assert_eq!(play.complete_commit(Err(Error::from_code(ErrorCode::REBALANCE_IN_PROGRESS))), Some(3));
+    play.wait();
+    assert_eq!((play.complete_commit(Ok(())), play.is_released), (Some(3), true));
+}
+
+#[test]
+fn processor_04_deadlines_end_the_drain_and_its_commit() {
+    let mut play = Play::new(rules(), "abc");
+    play.revoke();
+    play.succeed(&[0, 2]);
+    assert_eq!((play.wait(), play.running(), play.committing), (DRAIN, vec![], Some(Some(1))));
+    assert_eq!((play.wait(), play.is_released), (COMMIT, true));
+}
+
+#[test]
+fn processor_04_drain_does_not_wait_for_a_retry_after_its_deadline() {
+    let retry = Backoff::exponential(DRAIN * 2);
+    let mut play = Play::new(Rules { retry, ..rules() }, "abac");
+    play.fail(1, HandlerError::retriable);
+    play.revoke();
+    play.succeed(&[0, 3]);
+    assert_eq!((play.running(), play.committing), (vec![], Some(Some(1))), "offset 2 would come again");
+}
+
+#[test]
+fn processor_04_unconfirmed_last_commit_is_the_error_of_a_shutdown() {
+    let mut play = Play::new(rules(), "a");
+    play.scheduler.stop(Ok(()), play.now);
+    play.succeed(&[0]);
+    assert!(play.scheduler.result().is_none());
+    assert_eq!((play.wait(), play.error().kind()), (COMMIT, ErrorKind::Timeout));
+}
+
+#[test]
+fn processor_05_lost_partition_is_cancelled_without_a_commit() {
+    let mut play = Play::new(rules(), "aab");
+    play.scheduler.lose(play.reader);
+    play.turn();
+    assert_eq!((play.running(), play.committing, play.is_released), (vec![], None, true));
+}
+
+#[test]
+fn processor_06_record_without_attempts_ends_the_run() {
+    let mut play = Play::new(Rules { handler_timeout: Some(PAUSE * 2), ..rules() }, "ab");
+    play.succeed(&[0]);
+    assert_eq!((play.wait(), play.running()), (PAUSE * 2, vec![]), "the timeout is the first failure");
+    play.wait();
+    play.fail(1, HandlerError::retriable);
+    assert_eq!(play.complete_commit(Ok(())), Some(1));
+    let error = play.error();
+    assert_eq!((error.topic(), error.partition(), error.offset()), (Some("t"), Some(0), Some(1)));
+    assert_eq!(
+        error.to_string(),
+        "the record at offset 1 of t-0 has failed in attempt 2, and the processor has no dead-letter topic: no money"
+    );
+}
+
+#[test]
+fn processor_06_undecodable_batch_ends_the_run_at_its_offset() {
+    let mut play = Play::new(rules(), "a");
+    let mut damaged = batch(2, None);
+    damaged[BATCH_HEADER_LEN] = 0xff;
+    let records = ConsumerRecords::for_test(1..4, [batch(1, None), damaged, batch(3, None)].concat());
+    play.scheduler.add_records(play.reader, records, play.now);
+    play.turn();
+    play.succeed(&[0, 1]);
+    assert_eq!((play.complete_commit(Ok(())), play.error().offset()), (Some(2), Some(2)));
+}
+
+#[test]
+fn processor_07_key_waits_for_its_dead_letter() {
+    let mut play = Play::new(Rules { concurrency: 1, ..with_dead_letters() }, "aab");
+    play.fail(0, HandlerError::permanent);
+    play.succeed(&[2]);
+    play.complete(0, TaskOutcome::Written(Err(Error::from_code(ErrorCode::NOT_ENOUGH_REPLICAS))));
+    assert_eq!((play.running(), play.stored), (vec![], None));
+    play.wait();
+    play.complete(0, TaskOutcome::Written(Ok(())));
+    assert_eq!((play.running(), play.stored), (vec![1], Some(1)));
+}
+
+#[test]
+fn processor_07_refused_dead_letter_ends_the_run() {
+    let mut play = Play::new(with_dead_letters(), "a");
+    play.fail(0, HandlerError::permanent);
+    play.complete(0, TaskOutcome::Written(Err(Error::from_code(ErrorCode::TOPIC_AUTHORIZATION_FAILED))));
+    assert_eq!(play.complete_commit(Ok(())), None);
+    assert_eq!((play.error().kind(), play.error().offset()), (ErrorKind::NotAuthorized, Some(0)));
+}
+
+#[test]
+fn processor_07_dead_letter_gets_no_dead_letter() {
+    let mut play = Play::new(Rules { dead_letter_topic: Some("t".into()), ..rules() }, "a");
+    play.fail(0, HandlerError::permanent);
+    play.complete_commit(Ok(()));
+    assert!(play.error().to_string().contains("in the dead-letter topic already"));
+}
