@@ -1,6 +1,7 @@
 //! The subscriptions and assignments that consumers embed in the classic protocol (Kafka: `ConsumerProtocol`).
 
 use bytes::Bytes;
+use milena_collections::SortedSet;
 use milena_protocol::messages::ConsumerProtocolSubscription;
 use milena_protocol::{Decoder, Encoder, Message};
 
@@ -20,6 +21,15 @@ pub(super) fn decode_topics(subscription: &Bytes) -> Option<Vec<String>> {
     let mut decoder = Decoder::new(subscription.clone());
     decoder.i16("version").ok()?;
     Some(ConsumerProtocolSubscription::decode(&mut decoder, 0).ok()?.topics)
+}
+
+/// Returns the topics of all these subscriptions; None if one is malformed.
+pub(super) fn topics_of<'a>(subscriptions: impl Iterator<Item = &'a Bytes>) -> Option<SortedSet<String>> {
+    let mut topics = SortedSet::new();
+    for subscription in subscriptions {
+        topics.extend(decode_topics(subscription)?);
+    }
+    Some(topics)
 }
 
 /// Writes a subscription or an assignment; None if a string is too long.

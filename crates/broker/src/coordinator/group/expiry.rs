@@ -9,7 +9,7 @@ use std::time::Duration;
 use milena_collections::SortedSet;
 use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
-use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_topics};
+use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, topics_of};
 use super::context::{Cleanup, GroupContext, GroupTimer};
 use super::records::GroupRecord;
 use super::state::GroupState;
@@ -158,13 +158,9 @@ impl Retention {
 }
 
 /// Returns the topics to which members subscribe; None when the broker cannot read the subscriptions.
-pub(super) fn subscribed_topics(group: &GroupMetadataValue) -> Option<SortedSet<String>> {
+fn subscribed_topics(group: &GroupMetadataValue) -> Option<SortedSet<String>> {
     if group.protocol_type != CONSUMER_PROTOCOL_TYPE {
         return None;
     }
-    let mut topics = SortedSet::new();
-    for member in &group.members {
-        topics.extend(decode_topics(&member.subscription)?);
-    }
-    Some(topics)
+    topics_of(group.members.iter().map(|member| &member.subscription))
 }

@@ -5,9 +5,9 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
 
 use super::classic::MemberInGeneration;
-use super::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
+use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, topics_of};
 use super::context::GroupContext;
-use super::expiry::{is_of_existing_topic, subscribed_topics};
+use super::expiry::is_of_existing_topic;
 use super::records::GroupRecord;
 use super::state::{GroupOffsets, GroupState, MAX_STATE_BYTES, new_offset_bytes};
 use super::{classic_membership, consumer_membership};
@@ -137,16 +137,20 @@ pub(super) fn delete_offsets(
     group_id: &str,
     topics: TopicPartitions,
 ) {
-    let Some(group) = context.state.groups.get(group_id).filter(|group| group.share.is_none()) else {
-        let is_known = context.transient.classic.contains_key(group_id);
-        let error = if is_known { ErrorCode::NONE } else { ErrorCode::GROUP_ID_NOT_FOUND };
-        let none = topics.into_iter().map(|(topic, _)| (topic, ErrorCode::NONE)).collect();
-        return context.respond(to, if error.is_ok() { Ok(none) } else { Err(error) });
-    };
-    let members = group.classic.as_ref().filter(|_| context.transient.has_members(group_id));
-    let subscribed = match members.map(|group| (group.protocol_type.as_str(), subscribed_topics(group))) {
-        None => Some(group.consumer.iter().flat_map(|group| group.subscribed_topics()).cloned().collect()),
-        Some((CONSUMER_PROTOCOL_TYPE, subscribed)) => subscribed,
+    let group = context.state.groups.get(group_id).filter(|group| group.share.is_none());
+    // The log has the members of a classic group only after their SyncGroup.
+    let classic = context.transient.classic.get(group_id);
+    if group.is_none() && classic.is_none() {
+        return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    }
+    let subscribed: Option<SortedSet<String>> = match classic.filter(|classic| !classic.is_empty()) {
+        None => {
+            let consumer = group.and_then(|group| group.consumer.as_ref());
+            Some(consumer.iter().flat_map(|group| group.subscribed_topics()).cloned().collect())
+        }
+        Some(classic) if classic.protocol_type() == CONSUMER_PROTOCOL_TYPE => {
+            topics_of(classic.subscriptions())
+        }
         Some(_) => return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
     let pending = context.state.pending.partitions(group_id);

@@ -197,6 +197,14 @@ impl ClassicGroup {
         }
     }
 
+    /// Returns each member's metadata for the group's protocol. Before the group has one, for the member's first protocol.
+    pub(crate) fn subscriptions(&self) -> impl Iterator<Item = &Bytes> {
+        self.members.values().filter_map(|member| {
+            let chosen = member.protocols.iter().find(|(name, _)| Some(name) == self.protocol.as_ref());
+            chosen.or(member.protocols.first()).map(|(_, metadata)| metadata)
+        })
+    }
+
     pub(crate) fn member_count(&self) -> usize {
         self.members.len()
     }

@@ -196,6 +196,18 @@ fn coordinator_37_offsets_in_use_are_not_deleted() {
 }
 
 #[test]
+fn coordinator_37_subscription_counts_before_sync_group() {
+    let mut groups = Groups::new();
+    assert_eq!(commit_alone(&mut groups, "g", "t", 1), Ok(()));
+    assert_eq!(joined(&mut groups.join("")).generation, 1);
+    let topics = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0])];
+    let delete = |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
+    let deleted = response_of(groups.shard.submit(key(), delete)).unwrap();
+    assert_eq!((deleted["t"], deleted["u"]), (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE));
+    assert_eq!(groups.offsets("g").len(), 1);
+}
+
+#[test]
 fn coordinator_37_subscription_needs_only_version_0_fields() {
     let mut groups = Groups::new();
     let labelled_1 = Bytes::from_static(b"\0\x01\0\0\0\x01\0\x01t\xff\xff\xff\xff");
