@@ -23,6 +23,8 @@ type BlockingHandler = Box<dyn FnOnce(&RequestContext) -> Result<Frame, CloseRea
 pub(super) struct ApiRow {
     pub(super) api: ApiKey,
     pub(super) versions: VersionRange,
+    /// Whether only the brokers of this cluster may send the request.
+    pub(super) is_for_brokers: bool,
     /// Decodes the request's body, checks its rights, and starts to handle it.
     pub(super) serve: fn(RequestContext, Decoder) -> Serving,
     /// Creates the error response to any request of the API, without handling the request (Kafka: `AbstractRequest.getErrorResponse`).
@@ -73,6 +75,7 @@ macro_rules! row {
         ApiRow {
             api: $request::API_KEY,
             versions: api_row::up_to(&$versions, $request::VERSIONS.max),
+            is_for_brokers: row!(@is_for_brokers $access),
             serve: |context, mut body| match $request::decode(&mut body, context.version()) {
                 Ok(request) => row!(@authorize $access $run context, request, $error),
                 Err(error) => api_row::reply_now(Err(context.malformed(&error))),
@@ -80,6 +83,12 @@ macro_rules! row {
             error_response: |body, call, code| call.respond(body, |request: &$request| $error(request, code)),
         }
     }};
+    (@is_for_brokers [brokers]) => {
+        true
+    };
+    (@is_for_brokers $access:tt) => {
+        false
+    };
     (@authorize [anyone] $run:ident $context:ident, $request:ident, $error:ident) => {
         row!(@$run $context, $request)
     };

@@ -2,7 +2,7 @@
 //!
 //! The response lists all supported APIs with their versions. Produce is listed from version 0, like in Kafka 4, because librdkafka would
 //! assume a broker without idempotence otherwise (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, like in
-//! Kafka. The levels of features (KIP-584) are fixed when the broker starts.
+//! Kafka. Clients do not see the APIs between brokers. The levels of features (KIP-584) are fixed when the broker starts.
 
 use milena_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
@@ -50,6 +50,10 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
         }
         _ => listed(row.api, row.versions),
     });
+    if config.is_for_clients(&context.session.listener) {
+        let mut rows = APIS.iter();
+        api_keys.retain(|_| rows.next().is_some_and(|row| !row.is_for_brokers));
+    }
     if config.telemetry_receiver.is_none() {
         // Otherwise every Java client would ask for a subscription.
         api_keys.retain(|api| {

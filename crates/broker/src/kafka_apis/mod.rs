@@ -120,7 +120,7 @@ pub(crate) use self::selected_topics::APIS_WITH_TOPICS;
 /// Number of partitions from which on encoding a metadata response takes longer than a switch to another thread.
 const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
-/// All supported APIs. ApiVersions returns exactly these.
+/// All supported APIs.
 static APIS: &[ApiRow] = &[
     produce::API,
     fetch::API,

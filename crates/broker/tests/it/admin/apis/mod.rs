@@ -123,7 +123,7 @@ async fn admin_40_all_apis_of_clients_are_announced() {
         let newest = announced.iter().find(|one| one.api_key == key).map(|one| one.max_version);
         assert!(newest >= Some(api.stable_versions().max), "{api:?}: {newest:?}");
     }
-    assert!(!announced.iter().any(|one| matches!(one.api_key, 88 | 89 | 93)));
+    assert!(!announced.iter().any(|one| matches!(one.api_key, 4..=7 | 56 | 88 | 89 | 93)));
 }
 
 #[tokio::test]
