@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use milena_protocol::host_port::bare_host;
 use milena_security::Secret;
+use milena_security::sasl::Mechanism;
 use milena_storage::fs::{MemoryFileSystem, RealFileSystem, SharedFileSystem};
 use tokio::runtime::Handle;
 
@@ -23,8 +24,8 @@ use crate::{BrokerConfig, BrokerError, ListenerConfig};
 
 /// The listener for requests between brokers, including the controller's.
 const INTERNAL: &str = "INTERNAL";
-/// Its name if the setting `listeners` has an [`INTERNAL`] for clients.
-const OTHER_INTERNAL: &str = "MILENA_INTERNAL";
+/// Added to its name until the setting `listeners` has no listener with that name.
+const INTERNAL_PREFIX: &str = "MILENA_";
 
 /// Default session timeout. Kafka uses 9 s, because networks and garbage collection can delay heartbeats. Here they cannot, and a test that
 /// kills a broker waits for this timeout. 1 s still allows for three missed heartbeats on a busy machine.
@@ -123,6 +124,8 @@ impl EmbeddedClusterBuilder {
     /// The passwords are random, and work with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN. A [`data_dir`](Self::data_dir) gets `ca.pem`, and
     /// `admin.properties` and `client.properties` for Java's tools and `milena -F`, which only their owner can read. Later starts on this
     /// directory are secured in the same way, also without this call.
+    ///
+    /// The start fails if a setting adds a listener without SASL_SSL, or turns the authorizer off.
     pub fn secured(mut self) -> Self {
         self.is_secured = true;
         self
@@ -227,6 +230,10 @@ impl EmbeddedClusterBuilder {
             configs.push(config);
         }
         let session_timeout = self.session_timeout_of(&configs[0])?;
+        // Not earlier: a refused setting must not leave the directory secured.
+        if let Some(secured) = &secured {
+            secured.save(&data_dir)?;
+        }
         let registry = ClusterRegistry::open_as(
             store,
             RegistryConfig { session_timeout },
@@ -310,8 +317,8 @@ impl EmbeddedClusterBuilder {
         }
         // The setting `listeners` replaces all of them.
         if config.inter_broker_listener() == INTERNAL {
-            if config.declared_listeners.contains(INTERNAL) {
-                OTHER_INTERNAL.clone_into(&mut internal.name);
+            while config.declared_listeners.contains(&internal.name) {
+                internal.name.insert_str(0, INTERNAL_PREFIX);
                 config.inter_broker_listener_name = Some(internal.name.clone());
             }
             if config.listeners.iter().all(|listener| listener.name != internal.name) {
@@ -324,6 +331,13 @@ impl EmbeddedClusterBuilder {
             || config.declared_listeners.contains(INTERNAL)
         {
             config.security.inter_broker_mechanism = None;
+        }
+        // Kafka's default asks for nothing, unless that listener has SASL.
+        if !config.security.protocol(config.inter_broker_listener()).has_sasl() {
+            config.security.inter_broker_mechanism.take_if(|mechanism| *mechanism == Mechanism::Gssapi);
+        }
+        if secured.is_some() {
+            SecuredSetup::enforce(&mut config)?;
         }
         // All brokers share the limit of this process for open files.
         let listeners = config.listeners.len() * usize::try_from(self.brokers).unwrap_or(1);

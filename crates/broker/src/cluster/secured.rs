@@ -5,7 +5,7 @@ use std::path::Path;
 
 use milena_security::acl::{AclBinding, AclOperation, ResourcePattern, ResourceType};
 use milena_security::hash::{Hash, random_text};
-use milena_security::{ClientProperties, Secret, SecretBytes};
+use milena_security::{ClientProperties, Secret, SecretBytes, SecurityProtocol};
 use milena_server_security::{CertificateAuthority, IssuedCertificate, ScramCredential};
 use milena_storage::fs::{OpenMode, read_file, write_copies_atomically};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -43,6 +43,8 @@ pub(super) struct SecuredSetup {
     #[serde(serialize_with = "write_secret", deserialize_with = "read_secret")]
     client_password: Secret,
     tls: BrokerCertificate,
+    #[serde(skip)]
+    is_unsaved: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -68,7 +70,7 @@ impl BrokerCertificate {
 }
 
 impl SecuredSetup {
-    /// Reads the setup of a directory, or creates it if `is_wanted`. `host` is the one that clients connect to. Blocking.
+    /// Reads the setup of a directory, or creates it in memory if `is_wanted`. `host` is the one that clients connect to. Blocking.
     pub(super) fn open(dir: &DataDir, is_wanted: bool, host: String) -> Result<Option<Self>, BrokerError> {
         let setup = match Self::read(dir)? {
             None if !is_wanted => return Ok(None),
@@ -78,19 +80,28 @@ impl SecuredSetup {
                     host,
                     "the certificate lacks this host, so there is a new CA: give clients the new files"
                 );
-                Self { tls: BrokerCertificate::issue([setup.tls.hosts, vec![host]].concat())?, ..setup }
+                let tls = BrokerCertificate::issue([setup.tls.hosts, vec![host]].concat())?;
+                Self { tls, is_unsaved: true, ..setup }
             }
             None => Self {
                 id: random_text(),
                 admin_password: random_text().into(),
                 client_password: random_text().into(),
                 tls: BrokerCertificate::issue(vec![host])?,
+                is_unsaved: true,
             },
         };
-        let json =
-            serde_json::to_vec_pretty(&setup).map_err(|error| BrokerError::io(SETUP_FILE)(error.into()))?;
-        write(dir, SETUP_FILE, OpenMode::CreatePrivate, SecretBytes::new(json).expose())?;
         Ok(Some(setup))
+    }
+
+    /// Writes a new or changed setup. Blocking.
+    pub(super) fn save(&self, dir: &DataDir) -> Result<(), BrokerError> {
+        if !self.is_unsaved {
+            return Ok(());
+        }
+        let json =
+            serde_json::to_vec_pretty(self).map_err(|error| BrokerError::io(SETUP_FILE)(error.into()))?;
+        write(dir, SETUP_FILE, OpenMode::CreatePrivate, SecretBytes::new(json).expose())
     }
 
     fn read(dir: &DataDir) -> Result<Option<Self>, BrokerError> {
@@ -146,10 +157,29 @@ impl SecuredSetup {
             "SASL_SSL".clone_into(&mut listener.name);
         }
         config.authorizer.enabled = true;
-        config.authorizer.super_users.push(format!("User:{ADMIN}"));
         config.set("ssl.keystore.key", self.tls.key.expose())?;
         config.set("ssl.keystore.certificate.chain", &self.tls.certificate)?;
         config.set("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN")
+    }
+
+    /// Refuses the settings of the user that undo [`configure`](Self::configure), and adds [`ADMIN`] to their super users.
+    pub(super) fn enforce(config: &mut BrokerConfig) -> Result<(), BrokerError> {
+        for name in config.listeners.iter().map(|listener| &listener.name) {
+            let protocol = config.security.protocol(name);
+            if config.is_for_clients(name) && protocol != SecurityProtocol::SaslSsl {
+                return Err(BrokerError::InvalidConfig(format!(
+                    "listener {name} has the protocol {}, but a secured cluster serves clients only with SASL_SSL: change \
+                     `listeners` or listener.security.protocol.map",
+                    protocol.name()
+                )));
+            }
+        }
+        if !config.authorizer.enabled {
+            let reason = "authorizer.class.name is empty, but a secured cluster checks ACLs: leave it out";
+            return Err(BrokerError::InvalidConfig(reason.to_owned()));
+        }
+        config.authorizer.super_users.push(format!("User:{ADMIN}"));
+        Ok(())
     }
 
     pub(super) fn ca_pem(&self) -> &str {

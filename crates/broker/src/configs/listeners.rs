@@ -138,6 +138,9 @@ impl DeclaredListeners {
                 "controller.listener.names must name the controller's entries of `listeners`".to_owned()
             );
         }
+        if self.is_set() && self.is_controller.is_some() && self.of_controller.is_empty() {
+            return Err("process.roles needs controller.listener.names, as in Kafka".to_owned());
+        }
         let mut advertised = self.advertised.iter().map(|address| &address.listener);
         if let Some(name) = advertised.find(|name| !is_open(name) && !self.of_controller.contains(name)) {
             return Err(format!("advertised.listeners: no listener is named {name}: add it to `listeners`"));

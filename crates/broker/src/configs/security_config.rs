@@ -12,6 +12,26 @@ use crate::BrokerError;
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const LISTENER_PREFIX: &str = "listener.name.";
+/// Kafka's defaults that are not empty. A file can list them although no listener has TLS or SASL.
+const KAFKA_DEFAULTS: [(&str, &str); 17] = [
+    ("connections.max.reauth.ms", "0"),
+    ("sasl.enabled.mechanisms", "GSSAPI"),
+    ("sasl.oauthbearer.allow.unverified.audience", "false"),
+    ("sasl.oauthbearer.allow.unverified.issuer", "false"),
+    ("sasl.oauthbearer.clock.skew.seconds", "30"),
+    ("sasl.oauthbearer.jwks.endpoint.refresh.ms", "3600000"),
+    ("sasl.oauthbearer.sub.claim.name", "sub"),
+    ("sasl.server.max.receive.size", "524288"),
+    ("ssl.client.auth", "none"),
+    ("ssl.enabled.protocols", "TLSv1.2,TLSv1.3"),
+    ("ssl.endpoint.identification.algorithm", "https"),
+    ("ssl.keymanager.algorithm", "SunX509"),
+    ("ssl.keystore.type", "JKS"),
+    ("ssl.principal.mapping.rules", "DEFAULT"),
+    ("ssl.protocol", "TLSv1.3"),
+    ("ssl.trustmanager.algorithm", "PKIX"),
+    ("ssl.truststore.type", "JKS"),
+];
 
 /// TLS and SASL of a broker's listeners. [`BrokerConfig::set`](crate::BrokerConfig::set) takes Kafka's settings:
 ///
@@ -147,7 +167,19 @@ impl SecurityConfig {
                 "the first listener is for clients, but only brokers can use {listener}: add another one before it"
             ));
         }
-        for (owner, name) in self.settings.keys() {
+        // Kafka's rule. With a typing error in this name, the controller's listener would serve clients.
+        let needs_map = !self.protocols.is_empty()
+            || listeners.iter().any(|listener| self.protocol(listener) != SecurityProtocol::Plaintext);
+        let is_unknown = |name: &&String| !declared.contains(name) && self.named_protocol(name).is_none();
+        if needs_map && let Some(name) = declared.of_controller.iter().find(is_unknown) {
+            return invalid(format!(
+                "controller.listener.names has {name}, which has no protocol: correct it, or add it to {PROTOCOL_MAP}"
+            ));
+        }
+        for ((owner, name), value) in &self.settings {
+            if asks_for_nothing(name, value.expose().trim()) {
+                continue;
+            }
             let is_for_tls = name.starts_with("ssl.");
             let uses_it = |listener: &str| {
                 let protocol = self.protocol(listener);
@@ -169,6 +201,12 @@ impl SecurityConfig {
         }
         Ok(())
     }
+}
+
+/// Whether a value is empty, or Kafka's default.
+fn asks_for_nothing(name: &str, value: &str) -> bool {
+    value.is_empty()
+        || KAFKA_DEFAULTS.iter().any(|(known, default)| *known == name && default.eq_ignore_ascii_case(value))
 }
 
 /// Splits `listener.name.NAME.SETTING` into the listener and the setting.

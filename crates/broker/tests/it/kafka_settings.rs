@@ -60,6 +60,23 @@ fn cluster_05_each_setting_has_kafkas_range() {
     assert!(rows > 300 && wrong.is_empty(), "{wrong:#?}");
 }
 
+#[tokio::test]
+async fn cluster_05_cluster_starts_with_kafkas_security_defaults() {
+    let (table, mut builder) =
+        (std::fs::read_to_string(TABLE).unwrap(), EmbeddedCluster::builder().brokers(1));
+    let is_for_security = |line: &&str| {
+        ["ssl.", "sasl.", "security.", "connections."].iter().any(|start| line.starts_with(start))
+    };
+    for line in table.lines().filter(is_for_security) {
+        let column = |index| line.split('\t').nth(index).unwrap();
+        if column(2) != "null" {
+            builder = builder.set(column(0), column(2).trim_matches('"'));
+        }
+    }
+    let cluster = builder.set("ssl.keystore.location", "").start().await.unwrap();
+    assert_eq!(cluster.client_config().get("security.protocol"), None);
+}
+
 /// Values that the test clusters of other projects use.
 const OF_TESTS: [(&str, &str); 12] = [
     ("auto.create.topics.enable", "True"),

@@ -85,7 +85,8 @@ impl BrokerSetup {
                 ignored.insert(if is_name { key } else { "entries that are no settings".to_owned() });
             }
         }
-        ignored.extend(config.stored.keys().cloned());
+        // The broker has no such controller, but it keeps these listeners closed.
+        ignored.extend(config.stored.keys().filter(|name| *name != "controller.listener.names").cloned());
         addresses.apply(&mut config, 0);
         Ok(Self { config, addresses, settings, ignored })
     }

@@ -85,7 +85,7 @@ fn cluster_06_kafkas_sample_file_starts_a_broker() {
         broker.finish().ok();
         let ignored: Vec<_> = log.filter(|line| line.contains("no effect")).collect();
         assert!(
-            matches!(&ignored[..], [line] if line.contains("controller.quorum.bootstrap.servers")),
+            matches!(&ignored[..], [line] if line.contains("controller.quorum.bootstrap.servers") && !line.contains("listener.names")),
             "{ignored:?}"
         );
         assert!(dir.exists() && !sandbox.data().exists(), "log.dirs is the data directory");
@@ -118,7 +118,13 @@ fn security_57_file_that_cannot_be_honoured_stops_the_start() {
         ("authorizer.class=Mine", "", "looks like a security setting"),
         ("create.topic.policy.class.name=Mine", "", "does not support"),
         ("ssl.client.auth=required", "", "no listener has TLS"),
-        ("", " --secured", "no listener has"),
+        (
+            "process.roles=broker\ncontroller.listener.names=CONTROLER",
+            "",
+            "has CONTROLER, which has no protocol",
+        ),
+        ("process.roles=broker\ncontroller.listener.names=", "", "needs controller.listener.names"),
+        ("", " --secured", "listener PLAINTEXT has the protocol PLAINTEXT, but a secured cluster"),
     ] {
         let sandbox = Sandbox::new();
         sandbox.file("server.properties", format!("{SAMPLE}{line}"));

@@ -109,3 +109,31 @@ async fn security_57_clients_use_the_listener_between_brokers() {
         }
     }
 }
+
+#[tokio::test]
+async fn security_57_cluster_takes_no_listener_of_the_user() {
+    let cluster = EmbeddedCluster::builder()
+        .brokers(1)
+        .set("listeners", "MILENA_INTERNAL://127.0.0.1:0,INTERNAL://127.0.0.1:0")
+        .set("listener.security.protocol.map", "MILENA_INTERNAL:PLAINTEXT,INTERNAL:PLAINTEXT");
+    let cluster = cluster.start().await.unwrap();
+    cluster.create_topic("t", 1, 1).await.unwrap();
+    let mut client = Client::connect(cluster.bootstrap().parse().unwrap()).await;
+    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
+}
+
+#[tokio::test]
+async fn security_57_no_setting_opens_a_secured_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let builder = || EmbeddedCluster::builder().brokers(1).data_dir(dir.path());
+    for (name, value, expected) in [
+        ("listeners", "SASL_SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "listener PLAINTEXT has"),
+        ("listeners", "SASL_SSL://127.0.0.1:0,SSL://127.0.0.1:0", "listener SSL has"),
+        ("listener.security.protocol.map", "SASL_SSL:PLAINTEXT", "listener SASL_SSL has"),
+        ("authorizer.class.name", "", "authorizer.class.name is empty"),
+    ] {
+        let error = builder().secured().set(name, value).start().await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{name}={value}: {error}");
+    }
+    assert_eq!(builder().start().await.unwrap().ca_pem(), None, "a refused start secures nothing");
+}
