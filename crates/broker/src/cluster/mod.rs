@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
-use milena_security::ClientProperties;
+use milena_security::{ClientProperties, SecurityProtocol};
 use milena_storage::fs::{FileSystem, RealFileSystem};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -227,7 +227,8 @@ impl EmbeddedCluster {
     }
 
     /// Returns all that a client needs: `Producer::builder(cluster.client_config())`. In a [`secured`](EmbeddedClusterBuilder::secured)
-    /// cluster, it has the CA and the login of the user `client`.
+    /// cluster, it has the CA and the login of the user `client`. If your own settings give the first listener TLS or SASL, it has the
+    /// `security.protocol`, and you add the rest.
     pub fn client_config(&self) -> ClientProperties {
         self.config_of(CLIENT)
     }
@@ -254,7 +255,16 @@ impl EmbeddedCluster {
     }
 
     fn config_of(&self, user: &str) -> ClientProperties {
-        self.secured.as_ref().map_or_else(|| self.address(), |secured| secured.log_in(self.address(), user))
+        if let Some(secured) = &self.secured {
+            return secured.log_in(self.address(), user);
+        }
+        let protocol_of = |ClusterMember { config, .. }: &ClusterMember| {
+            Some(config.security.protocol(&config.listeners.first()?.name))
+        };
+        match self.members.values().find_map(protocol_of).unwrap_or_default() {
+            SecurityProtocol::Plaintext => self.address(),
+            protocol => self.address().set("security.protocol", protocol.name()),
+        }
     }
 
     fn address(&self) -> ClientProperties {
@@ -432,7 +442,12 @@ impl EmbeddedCluster {
     /// # Errors
     /// Like [`kill`](Self::kill).
     pub fn pause(&self, id: i32) -> Result<(), ClusterError> {
-        self.with_gate(id, TaskGate::close).map(|()| self.record_state(id, Some(PAUSED)))
+        self.with_gate(id, |gate| {
+            if !gate.is_closed() {
+                gate.close();
+                self.record_state(id, Some(PAUSED));
+            }
+        })
     }
 
     /// Resumes a paused broker.

@@ -351,3 +351,17 @@ fn control_08_shell_plays_and_shows_the_report() {
     let html = std::fs::read_to_string(sandbox.data().with_file_name("report.html")).unwrap();
     assert!(html.contains(">twice<") && html.contains("writes: careless"), "{html}");
 }
+
+#[test]
+fn first_line_has_the_protocol_of_a_listener_from_the_settings() {
+    let sandbox = Sandbox::new();
+    let options = "--memory -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=PLAIN";
+    let client = &StdioCluster::start(&sandbox, options).hello["client"];
+    for (library, key) in [
+        ("java", "security.protocol"),
+        ("librdkafka", "security.protocol"),
+        ("kafka_python", "security_protocol"),
+    ] {
+        assert_eq!(client[library][key], "SASL_PLAINTEXT", "{client}");
+    }
+}

@@ -178,6 +178,7 @@ async fn check_13_each_fault_has_its_time_in_the_journal() {
     let kept = Intercept::on(ApiKey::Metadata).broker(1);
     cluster.intercept(kept, InterceptAction::disconnect()).unwrap().keep();
     cluster.pause(1).unwrap();
+    cluster.pause(1).unwrap();
     cluster.heal(1).unwrap();
     let faults = cluster.journal.copy().unwrap().faults;
     let faults: Vec<_> = faults.iter().map(|fault| (fault.what.as_str(), fault.to.is_some())).collect();
