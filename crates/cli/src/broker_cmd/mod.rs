@@ -97,7 +97,7 @@ async fn start(config: BrokerConfig, topics: &[TopicSpec]) -> anyhow::Result<Bro
             Ok(()) | Err(BrokerError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
             Err(error) => {
                 broker.shutdown().await?;
-                return Err(topic_error(topic, &error));
+                return Err(topic_error(topic, &error, matches!(error, BrokerError::Refused { .. })));
             }
         }
     }
@@ -109,6 +109,8 @@ fn counts(topic: &TopicSpec) -> (i32, i16) {
     (topic.partitions.unwrap_or(-1), topic.replicas.unwrap_or(-1))
 }
 
-fn topic_error(topic: &TopicSpec, error: &dyn std::error::Error) -> anyhow::Error {
-    anyhow!("cannot create --topic {}: {error}", topic.name)
+/// A topic that the controller refuses is a mistake of the command line.
+fn topic_error(topic: &TopicSpec, error: &dyn std::error::Error, is_refused: bool) -> anyhow::Error {
+    let reason = format!("cannot create --topic {}: {error}", topic.name);
+    if is_refused { usage_error(reason) } else { anyhow!(reason) }
 }

@@ -120,7 +120,7 @@ async fn start(
             Ok(()) | Err(ClusterError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
             Err(error) => {
                 cluster.shutdown().await?;
-                return Err(topic_error(topic, &error));
+                return Err(topic_error(topic, &error, matches!(error, ClusterError::Refused { .. })));
             }
         }
     }

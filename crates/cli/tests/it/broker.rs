@@ -274,7 +274,7 @@ fn cluster_03_topics_exist_when_the_address_is_printed() {
         broker.finish().ok();
     }
     let refused = sandbox.run(&words("broker --port 0 --topic c:1:2"));
-    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(1), 0));
+    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(2), 0));
     assert!(refused.stderr.contains("cannot create --topic c: INVALID_REPLICATION_FACTOR"), "{refused:?}");
 }
 
