@@ -1,9 +1,11 @@
 //! Finds the times in which a client did not work, although the cluster could serve it.
 //!
 //! A pause is a stall only if there was work: the record that ends it was created earlier, or was in the log earlier. It must also overlap a
-//! fault, and be much longer than the client's pauses without faults. The time in which the cluster could not serve it does not count.
+//! fault, and be much longer than the client's pauses without faults. The time in which the cluster could not serve it does not count,
+//! nor the time that a slow reader needs for the records that it has.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
@@ -23,6 +25,8 @@ const MIN_STALL: Millis = 2_000;
 const MIN_SAMPLES: u32 = 3;
 /// The time that a program may need for its start, if the caller does not know it.
 const USUAL_STARTUP: Millis = 3_000;
+/// A reader may need this many times its average time for a record. The average includes the records that never had to wait.
+const PACE_MARGIN: u64 = 3;
 
 /// The time before a success.
 #[derive(Debug, Clone, Copy)]
@@ -35,9 +39,25 @@ struct Pause {
     wanted_at: Millis,
     /// The success before this one.
     previous_at: Millis,
+    /// The number of offsets that a reader was sent then.
+    previous_offsets: u64,
     at: Millis,
     /// Whether the client needs a coordinator.
     is_coordinated: bool,
+}
+
+impl Pause {
+    fn length(&self) -> Millis {
+        self.at.saturating_sub(self.wanted_at)
+    }
+
+    fn overlaps_fault(&self, facts: &Facts) -> bool {
+        facts.journal.faults.iter().any(|fault| {
+            // After its first success behind a fault, a client may need long for the backlog. That is work, and no stall.
+            fault.from <= self.at
+                && fault.to.is_none_or(|to| self.previous_at <= to && self.wanted_at <= to + MIN_STALL)
+        })
+    }
 }
 
 /// How the cluster knows that the client had work.
@@ -68,21 +88,25 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
     let floor = limit.map_or(MIN_STALL, |limit| limit.saturating_add(1).min(MIN_STALL));
     let mut usual = HashMap::<(ClientIndex, Measure), (u32, Millis)>::new();
     let mut stalls = SortedMap::<(ClientIndex, Measure), Vec<Stall>>::new();
-    for pause in pauses(facts) {
+    let pauses = pauses(facts);
+    let mut busy = HashMap::<ClientIndex, Vec<Range<Millis>>>::new();
+    for &pause in &pauses {
         let (samples, longest) = usual.entry((pause.client, pause.measure)).or_default();
-        let overlaps = |fault: &SeenFault| {
-            // After its first success behind a fault, a client may need long for the backlog. That is work, and no stall.
-            fault.from <= pause.at
-                && fault.to.is_none_or(|to| pause.previous_at <= to && pause.wanted_at <= to + MIN_STALL)
-        };
-        if !facts.journal.faults.iter().any(overlaps) {
-            (*samples, *longest) = (*samples + 1, (*longest).max(pause.at.saturating_sub(pause.wanted_at)));
+        if !pause.overlaps_fault(facts) {
+            (*samples, *longest) = (*samples + 1, (*longest).max(pause.length()));
             continue;
         }
         let is_long = |since: Millis| pause.at.saturating_sub(since) >= floor.max(longest.saturating_mul(2));
         let waits_since = pause.wanted_at.max(pause.previous_at);
         if *samples >= MIN_SAMPLES && is_long(waits_since) {
-            let since = waits_since.max(servable_at(facts, &pause));
+            let mut since = waits_since.max(servable_at(facts, &pause));
+            if pause.measure == Measure::Backlog {
+                let times =
+                    busy.entry(pause.client).or_insert_with(|| busy_times(facts, &pauses, pause.client));
+                let overlaps =
+                    times.iter().map(|time| time.end.min(pause.at).saturating_sub(time.start.max(since)));
+                since += overlaps.sum::<Millis>();
+            }
             if is_long(since) {
                 stalls.entry((pause.client, pause.measure)).or_default().push(Stall { pause, since });
             }
@@ -104,9 +128,39 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+/// Returns the times in which a reader may have been busy with the records that it was sent. They do not overlap.
+///
+/// Its pace is how long it lets records wait without a fault, for each record of its previous fetch. A quick reader is never busy.
+fn busy_times(facts: &Facts, pauses: &[Pause], client: ClientIndex) -> Vec<Range<Millis>> {
+    let own = || {
+        pauses.iter().filter(|pause| {
+            (pause.client, pause.measure) == (client, Measure::Backlog) && pause.previous_offsets > 0
+        })
+    };
+    let (waited, offsets) = own()
+        .filter(|pause| !pause.overlaps_fault(facts))
+        .fold((0, 0), |(waited, offsets), pause| (waited + pause.length(), offsets + pause.previous_offsets));
+    // A reader that soon takes the next records of a partition is not behind.
+    let behind = own().filter(|pause| pause.length() >= MIN_STALL / 2).map(|pause| {
+        let needed = pause.previous_offsets.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
+        pause.previous_at..pause.at.min(pause.previous_at.saturating_add(needed))
+    });
+    let mut times: Vec<_> = behind.collect();
+    times.sort_by_key(|time| time.start);
+    times.dedup_by(|next, joined| {
+        let overlaps = next.start <= joined.end;
+        if overlaps {
+            joined.end = joined.end.max(next.end);
+        }
+        overlaps
+    });
+    times
+}
+
 fn pauses(facts: &Facts) -> Vec<Pause> {
     let mut appended = HashMap::<JournalPartition, SortedMap<i64, Millis>>::new();
     let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
+    let mut last_sent = HashMap::<(ClientIndex, JournalPartition), u64>::new();
     let mut pauses = Vec::new();
     for JournalEvent { at, client, broker, deed } in &facts.journal.events {
         if let Deed::Append(append) = deed
@@ -115,6 +169,10 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
             appended.entry(append.partition).or_default().insert(*append.offsets.end(), *at);
         }
         let (Some(client), at, broker) = (*client, *at, *broker) else { continue };
+        let previous_offsets = match deed {
+            Deed::Fetch(fetch) => last_sent.insert((client, fetch.partition), fetch.to.abs_diff(fetch.from)),
+            _ => None,
+        };
         let mut add = |measure, partition, wanted_at, previous_at, is_coordinated| {
             pauses.push(Pause {
                 client,
@@ -123,6 +181,7 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
                 broker,
                 wanted_at,
                 previous_at,
+                previous_offsets: previous_offsets.unwrap_or(0),
                 at,
                 is_coordinated,
             });

@@ -403,6 +403,41 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
 }
 
 #[test]
+fn check_07_work_of_a_slow_reader_is_no_stall() {
+    /// Each record needs 100 ms, and the last fetch has returned 60 of them.
+    fn read_slowly(history: &mut History) -> &mut History {
+        history.feed(&"a".repeat(100));
+        for offset in 0..4 {
+            history.fetch(offset..offset + 1).wait(90);
+        }
+        history.fetch(4..64)
+    }
+    fn read_other(history: &mut History, from: i64) -> &mut History {
+        let fetch = SeenFetch { partition: OUT, from, to: from + 1, reads_committed: false };
+        history.event(Some(BILLING), Deed::Fetch(fetch))
+    }
+    /// A reader of two partitions gets the backlog of one of them after an outage.
+    fn read_backlog(history: &mut History) -> &mut History {
+        read_other(history.work(0), 0).feed(&"a".repeat(100));
+        history.fault(Hindrance::AllBrokers, Some(10_000)).wait(10_000).fetch(5..55)
+    }
+    check(&[
+        ("busy", |h| read_slowly(h).dead_host().wait(5_000).fetch(64..65), &[]),
+        (
+            "longer than its work",
+            |h| read_slowly(h).dead_host().wait(46_990).fetch(64..65),
+            &[(Stalled, 30_000)],
+        ),
+        ("busy with another partition", |h| read_other(read_backlog(h).wait(5_000), 1).fetch(55..56), &[]),
+        (
+            "done with the other partition",
+            |h| read_other(read_backlog(h).fetch(55..56).wait(5_000), 1),
+            &[(Stalled, 5_029)],
+        ),
+    ]);
+}
+
+#[test]
 fn check_07_start_is_compared_with_the_usual_one() {
     fn start(history: &mut History) -> &mut History {
         let scenario = Scenario::DeadBootstrapHost;
