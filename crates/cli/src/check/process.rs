@@ -13,7 +13,7 @@ use milena_broker::Program;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use crate::os::{kill_process_group, start_process_group, terminate_process_group};
+use crate::os::{ProcessGroupGuard, kill_process_group, start_process_group, terminate_process_group};
 
 const TAIL_BYTES: usize = 4_096;
 const TAIL_LINES: usize = 20;
@@ -45,6 +45,7 @@ struct ProcessGroup {
     /// Ends when all processes have closed the output.
     reader: JoinHandle<()>,
     started_at: Instant,
+    _guard: ProcessGroupGuard,
 }
 
 impl Drop for ProcessGroup {
@@ -84,7 +85,8 @@ impl CheckedProcess {
         command.args(arguments).envs(self.variables.iter().cloned());
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         start_process_group(&mut command);
-        Ok(ProcessGroup { child: command.spawn()?, reader, started_at: Instant::now() })
+        let child = command.spawn()?;
+        Ok(ProcessGroup { _guard: ProcessGroupGuard::new(&child), child, reader, started_at: Instant::now() })
     }
 
     /// The exit status, once the program has ended. A wrapper such as `sh -c` can end first, so all its processes must have closed the output.

@@ -44,3 +44,13 @@ pub(crate) fn kill_process_group(child: &mut Child) {
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir(dir)
 }
+
+/// Has no effect here: if this process is killed, its children go on.
+#[derive(Debug)]
+pub(crate) struct ProcessGroupGuard;
+
+impl ProcessGroupGuard {
+    pub(crate) fn new(_child: &Child) -> Self {
+        Self
+    }
+}

@@ -7,7 +7,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 
 use rustix::process::{self, Pid};
 use tokio::io::Interest;
@@ -91,4 +91,30 @@ fn signal_group(child: &Child, signal: process::Signal) {
 /// Creates a directory that only this user can access.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(dir)
+}
+
+/// Kills the process group of a child if this process ends without a drop of the guard: after `kill -9`, SIGQUIT or an abort.
+#[derive(Debug)]
+pub(crate) struct ProcessGroupGuard {
+    /// Waits for the end of its input, which only this process holds. `None` on a system without a shell.
+    shell: Option<Child>,
+}
+
+impl ProcessGroupGuard {
+    pub(crate) fn new(child: &Child) -> Self {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "read _; kill -s KILL -- \"-$0\"", &child.id().to_string()]);
+        // A signal for the group of this process must not reach it.
+        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+        Self { shell: shell.spawn().ok() }
+    }
+}
+
+impl Drop for ProcessGroupGuard {
+    fn drop(&mut self) {
+        if let Some(shell) = &mut self.shell {
+            // An error means that it has ended.
+            let _ = shell.kill().and_then(|()| shell.wait());
+        }
+    }
 }
