@@ -337,10 +337,7 @@ def markdown(rows):
 def play_worst(name, service, arguments, scenario):
     """Plays a scenario with each of its seeds, and returns the run with the worst result."""
     seeds = range(1, SEEDS.get(scenario, 1) + 1)
-    # The check compares the start of the program with its start in an earlier scenario.
-    scenarios = [scenario, *["stale-metadata"] * (scenario == "dead-bootstrap-host")]
-    runs = [run for seed in seeds for run in check(f"{name}-seed-{seed}", service, arguments, scenarios, [f"--seed={seed}", "--jobs=1"])]
-    runs = [run for run in runs if run.scenario == scenario]
+    runs = [run for seed in seeds for run in check(f"{name}-seed-{seed}", service, arguments, [scenario], [f"--seed={seed}"])]
     return max(runs, key=lambda run: (run.outcome["verdict"] == "failed", run.size("stalled"), len(run.findings)))
 
 

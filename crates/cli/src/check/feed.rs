@@ -147,11 +147,18 @@ impl Feed {
 
     /// Whether all lines are written, and the program has fetched up to their end.
     pub(super) fn is_fetched(&self, traffic: &ClientTraffic) -> bool {
-        let is_at_end = |feed: &Arc<PartitionFeed>| {
-            position(traffic, &feed.file.topic, feed.partition)
-                >= Some(feed.end_offset.load(Ordering::Acquire))
-        };
-        self.is_written() && self.partitions.iter().all(is_at_end)
+        self.is_written() && self.is_fetched_to(traffic, &self.end_offsets())
+    }
+
+    /// The end of what is written to each partition so far.
+    pub(super) fn end_offsets(&self) -> Vec<i64> {
+        self.partitions.iter().map(|feed| feed.end_offset.load(Ordering::Acquire)).collect()
+    }
+
+    /// Whether the program has fetched up to a result of [`end_offsets`](Self::end_offsets).
+    pub(super) fn is_fetched_to(&self, traffic: &ClientTraffic, ends: &[i64]) -> bool {
+        let mut partitions = self.partitions.iter().zip(ends);
+        partitions.all(|(feed, end)| position(traffic, &feed.file.topic, feed.partition) >= Some(*end))
     }
 }
 

@@ -126,6 +126,10 @@ async fn run_all(
     )?);
     bar.set_length(waiting.len() as u64);
     bar.enable_steady_tick(Duration::from_millis(200));
+    if let [scenario @ Scenario::DeadBootstrapHost] = *waiting.make_contiguous() {
+        bar.set_message("a start without faults, for comparison");
+        plan.measure_startup(scenario).await?;
+    }
     let (mut playing, mut runs) = (Vec::new(), Vec::<ScenarioRun>::new());
     loop {
         while tasks.len() < jobs

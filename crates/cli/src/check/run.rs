@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use milena_broker::{
-    BrokerError, ClientTraffic, ClusterError, EmbeddedCluster, FindingKind, Program as _, ReportRequest,
-    Scenario, Verdict,
+    BrokerError, ClientTraffic, ClusterError, EmbeddedCluster, FindingKind, GroupOffset, Program as _,
+    ReportRequest, Scenario, Verdict,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -27,7 +27,8 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 const COMPARE_INTERVAL: Duration = Duration::from_millis(400);
 /// How long a program may take to end after SIGTERM. Kubernetes allows the same.
 const GRACE: Duration = Duration::from_secs(30);
-/// The feed stays steady for this time after a scenario. Otherwise the work on its rest would look like a stall that the fault has caused.
+/// The feed stays steady after a scenario, until the program has fetched the lines of this time. Otherwise the work on its rest would look
+/// like a stall that the fault has caused.
 const STEADY_AFTER_FAULT: Duration = Duration::from_secs(3);
 /// The brokers handle the last requests of a program that has ended in this time.
 const LAST_REQUESTS: Duration = Duration::from_millis(300);
@@ -50,7 +51,7 @@ pub(super) struct CheckPlan {
 impl CheckPlan {
     pub(super) async fn run(&self, scenario: Scenario) -> anyhow::Result<ScenarioRun> {
         let cluster = Arc::new(self.start_cluster().await?);
-        let process = self.process(scenario, &cluster.bootstrap())?;
+        let process = self.process(scenario, &cluster.bootstrap(), self.create_log(scenario)?);
         let play = cluster.play(scenario, None).seed(self.seed).timeout(self.args.timeout).program(&process);
         let feed = Feed::start(&cluster, &self.files);
         let run = Run {
@@ -69,13 +70,35 @@ impl CheckPlan {
                 process.has_no_more_work.store(true, Ordering::Relaxed);
             }
             if run.feed.written() > 0 && !run.feed.is_written() && !process.is_done() {
-                sleep(STEADY_AFTER_FAULT).await;
+                run.wait_until_caught_up().await;
             }
             run.feed.write_rest_at_once();
             Ok(())
         };
         let ((), has_hung) = tokio::try_join!(playing, run.watch())?;
         run.finish(has_hung).await
+    }
+
+    /// Starts the program on a cluster without faults, only to learn its [`startup_time`](Self::startup_time).
+    pub(super) async fn measure_startup(&self, scenario: Scenario) -> anyhow::Result<()> {
+        let cluster = self.start_cluster().await?;
+        cluster.start_journal();
+        let process = self.process(scenario, &cluster.bootstrap(), None);
+        process.start();
+        while !process.has_ended() && process.running_time() < Some(self.args.timeout) {
+            if has_begun(&cluster.traffic()) {
+                self.record_startup(&process);
+                break;
+            }
+            sleep(WATCH_INTERVAL).await;
+        }
+        process.terminate(GRACE.min(self.args.timeout)).await;
+        Ok(())
+    }
+
+    fn record_startup(&self, process: &CheckedProcess) {
+        let longest = &mut *self.startup_time.lock();
+        *longest = process.running_time().max(*longest);
     }
 
     async fn start_cluster(&self) -> anyhow::Result<EmbeddedCluster> {
@@ -119,19 +142,34 @@ impl CheckPlan {
         Ok(cluster)
     }
 
-    fn process(&self, scenario: Scenario, bootstrap: &str) -> anyhow::Result<CheckedProcess> {
+    fn process(&self, scenario: Scenario, bootstrap: &str, log: Option<File>) -> CheckedProcess {
         let fill =
             |word: &String| word.replace("{bootstrap}", bootstrap).replace("{scenario}", scenario.name());
         let variables = vec![
             (self.args.env.clone(), bootstrap.to_owned()),
             ("MILENA_SCENARIO".to_owned(), scenario.to_string()),
         ];
+        CheckedProcess::new(self.args.command.iter().map(fill).collect(), variables, log)
+    }
+
+    fn create_log(&self, scenario: Scenario) -> anyhow::Result<Option<File>> {
         let log = self.args.logs.as_ref().map(|dir| {
             let path = dir.join(format!("{scenario}.log"));
             File::create(&path).with_context(|| format!("cannot create {}", path.display()))
         });
-        Ok(CheckedProcess::new(self.args.command.iter().map(fill).collect(), variables, log.transpose()?))
+        log.transpose()
     }
+}
+
+/// Whether the program has fetched or written.
+fn has_begun(traffic: &ClientTraffic) -> bool {
+    traffic.time_without_records.is_some() || !traffic.positions.is_empty()
+}
+
+/// Whether a group has nothing left to commit in a partition. A member that was reset to the end never commits that position.
+fn is_settled(offset: &GroupOffset, traffic: &ClientTraffic) -> bool {
+    offset.is_caught_up
+        || traffic.chosen_positions.contains(&(offset.topic.clone(), offset.partition, offset.end))
 }
 
 struct Run<'a> {
@@ -143,14 +181,17 @@ struct Run<'a> {
     is_playing: AtomicBool,
 }
 
-/// How far the program is with an input that it has fetched to its end.
+/// How far the program is with its input.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct InputProgress {
+    /// The sum of the positions of its fetches.
+    fetched: i64,
     /// The sum of the committed offsets.
     committed: i64,
     is_committed: bool,
     /// `None` without `--expect-keys`.
     has_all_keys: Option<bool>,
+    missing_keys: u64,
 }
 
 impl InputProgress {
@@ -166,74 +207,92 @@ impl InputProgress {
 }
 
 impl Run<'_> {
+    async fn wait_until_caught_up(&self) {
+        sleep(STEADY_AFTER_FAULT).await;
+        let (ends, until) = (self.feed.end_offsets(), Instant::now() + self.plan.args.timeout);
+        while !self.feed.is_fetched_to(&self.cluster.traffic(), &ends)
+            && !self.process.is_done()
+            && Instant::now() < until
+        {
+            sleep(WATCH_INTERVAL).await;
+        }
+    }
+
     /// Waits until the program has ended, or has no more work. Returns true if it hangs with input that it has not fetched.
     async fn watch(&self) -> anyhow::Result<bool> {
-        let (mut progress, mut progress_at, mut has_begun) =
-            (InputProgress::default(), Instant::now(), false);
+        let (mut progress, mut progress_at) = (InputProgress::default(), Instant::now());
+        let (timeout, mut is_starting) =
+            (self.plan.args.timeout, self.scenario != Scenario::DeadBootstrapHost);
         let has_hung = loop {
             sleep(WATCH_INTERVAL).await;
             self.feed.check()?;
             let (traffic, is_playing) = (self.cluster.traffic(), self.is_playing.load(Ordering::Relaxed));
-            if !has_begun && (traffic.time_without_records.is_some() || !traffic.positions.is_empty()) {
-                has_begun = true;
-                if self.scenario != Scenario::DeadBootstrapHost {
-                    let longest = &mut *self.plan.startup_time.lock();
-                    *longest = self.process.running_time().max(*longest);
-                }
+            if is_starting && has_begun(&traffic) {
+                is_starting = false;
+                self.plan.record_startup(self.process);
             }
             if self.process.is_done() || (!is_playing && self.feed.written() == 0) {
                 break false;
             }
-            let Some(silence) = traffic.time_without_faults.min(traffic.time_without_records) else {
+            let Some(time_without_faults) = traffic.time_without_faults.filter(|_| self.feed.written() > 0)
+            else {
                 continue;
             };
-            if self.feed.is_empty() || self.feed.written() == 0 {
+            // `None` if no record has reached the program yet.
+            let silence = traffic.time_without_records.map(|time| time.min(time_without_faults));
+            let is_fetched = self.feed.is_fetched(&traffic);
+            if !is_fetched && silence >= Some(timeout) {
+                break true;
+            }
+            if is_playing && !is_fetched {
                 continue;
             }
-            if !self.feed.is_fetched(&traffic) {
-                if silence >= self.plan.args.timeout {
-                    break true;
-                }
-                continue;
-            }
-            let before = std::mem::replace(&mut progress, self.input_progress().await?);
+            let compared_at = Instant::now();
+            let before = std::mem::replace(&mut progress, self.input_progress(&traffic).await?);
             if before != progress {
                 progress_at = Instant::now();
             }
-            if silence.min(progress_at.elapsed())
-                >= progress.silence_needed(is_playing, self.plan.args.timeout)
+            let standstill = progress_at.elapsed().min(time_without_faults);
+            // A program that writes other records all the time is never silent.
+            if standstill >= timeout && self.feed.is_written() {
+                break !is_fetched;
+            }
+            if is_fetched
+                && silence.unwrap_or(standstill).min(standstill)
+                    >= progress.silence_needed(is_playing, timeout)
             {
                 break false;
             }
-            sleep(COMPARE_INTERVAL).await;
+            // Reading large topics must leave the CPU to the program.
+            sleep(COMPARE_INTERVAL.max(compared_at.elapsed() * 2)).await;
         };
         self.process.has_no_more_work.store(true, Ordering::Relaxed);
         self.feed.stop();
         Ok(has_hung)
     }
 
-    async fn input_progress(&self) -> anyhow::Result<InputProgress> {
+    async fn input_progress(&self, traffic: &ClientTraffic) -> anyhow::Result<InputProgress> {
         let mut offsets = Vec::new();
         for group in self.cluster.groups().await? {
             offsets.extend(self.cluster.group(&group).await?.offsets);
         }
         let is_committed = offsets.iter().any(|offset| self.feed.has_topic(&offset.topic))
-            && offsets.iter().all(|offset| offset.is_caught_up);
-        let has_all_keys = match self.plan.args.expect_keys.is_empty() {
-            true => None,
-            false => {
-                let report = self.request_report().await?;
-                Some(
-                    report.gaps.is_empty()
-                        && report.findings.iter().all(|finding| finding.kind != FindingKind::Missing),
-                )
-            }
-        };
-        Ok(InputProgress {
+            && offsets.iter().all(|offset| is_settled(offset, traffic));
+        offsets.retain(|offset| self.feed.has_topic(&offset.topic));
+        let positions = traffic.positions.iter().filter(|(topic, ..)| self.feed.has_topic(topic));
+        let mut progress = InputProgress {
+            fetched: positions.map(|(.., offset)| offset).sum(),
             committed: offsets.iter().filter_map(|offset| offset.committed).sum(),
             is_committed,
-            has_all_keys,
-        })
+            ..InputProgress::default()
+        };
+        if !self.plan.args.expect_keys.is_empty() && self.feed.is_written() {
+            let report = self.request_report().await?;
+            let missing = report.findings.iter().filter(|finding| finding.kind == FindingKind::Missing);
+            progress.missing_keys = missing.map(|finding| finding.count).sum();
+            progress.has_all_keys = Some(report.gaps.is_empty() && progress.missing_keys == 0);
+        }
+        Ok(progress)
     }
 
     fn request_report(&self) -> ReportRequest<'_> {
@@ -269,7 +328,7 @@ impl Run<'_> {
             }
             Some(status) => Some(format!("The program failed ({status}).")),
             None if has_hung => Some(format!(
-                "The program hangs: it has input left, and did nothing for {:?}.",
+                "The program hangs: it has input left, and fetched none of it for {:?}.",
                 self.plan.args.timeout
             )),
             None if has_ended_early && self.feed.written() > 0 && !self.feed.is_fetched(&traffic) => {
@@ -343,6 +402,22 @@ impl Run<'_> {
                     duration_ms / 1_000
                 )
             })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_is_settled_after_a_reset_to_its_end() {
+        let offset = r#"{"topic": "t", "partition": 0, "committed": null, "end": 9, "is_caught_up": false}"#;
+        let offset: GroupOffset = serde_json::from_str(offset).unwrap();
+        for (partition, position, expected) in [(0, 9, true), (0, 0, false), (1, 9, false)] {
+            let mut traffic = ClientTraffic::default();
+            traffic.chosen_positions.push(("t".to_owned(), partition, position));
+            assert_eq!(is_settled(&offset, &traffic), expected, "{partition} at {position}");
         }
     }
 }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use milena::Consumer;
 use milena::consumer::OffsetReset;
-use milena_broker::{EmbeddedCluster, NewRecord, Scenario};
+use milena::{Consumer, Producer, Record};
+use milena_broker::{EmbeddedCluster, NewRecord, Program, Scenario};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde_json::Value;
+use tokio::sync::Notify;
 
 use crate::support::{Finished, Sandbox, words};
 
@@ -57,6 +58,20 @@ fn check_16_member_gets_its_feed_and_passes_a_rebalance() {
     assert!(log.lines().filter(|line| *line == "line").count() >= 3_000, "{text}");
 }
 
+/// Reads the topic `t` as a member of the group `g`.
+async fn read_and_commit(cluster: &EmbeddedCluster, client_id: &str) -> anyhow::Result<()> {
+    let builder = Consumer::builder(cluster.bootstrap()).set("client.id", client_id).group("g");
+    let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
+    consumer.subscribe(["t"])?;
+    while let Some(records) = consumer.poll().await? {
+        records.iter().for_each(drop);
+        consumer.mark_handled();
+        // A commit can fail in a rebalance. The next one has its offsets.
+        consumer.commit().await.ok();
+    }
+    Ok(())
+}
+
 /// The scenario of the library, without a program.
 #[tokio::test]
 async fn check_11_crash_leaves_the_partitions_to_the_other_member() -> anyhow::Result<()> {
@@ -66,18 +81,6 @@ async fn check_11_crash_leaves_the_partitions_to_the_other_member() -> anyhow::R
     });
     let cluster = cluster.start().await?;
     cluster.create_topic("t", 2, 1).await?;
-    let member = async |id: &str| -> anyhow::Result<()> {
-        let builder = Consumer::builder(cluster.bootstrap()).set("client.id", id).group("g");
-        let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
-        consumer.subscribe(["t"])?;
-        while let Some(records) = consumer.poll().await? {
-            records.iter().for_each(drop);
-            consumer.mark_handled();
-            // A commit can fail in a rebalance. The next one has its offsets.
-            consumer.commit().await.ok();
-        }
-        Ok(())
-    };
     let feed = async {
         let mut pace = tokio::time::interval(Duration::from_millis(100));
         for partition in [0, 1].into_iter().cycle() {
@@ -98,11 +101,93 @@ async fn check_11_crash_leaves_the_partitions_to_the_other_member() -> anyhow::R
         anyhow::Ok(())
     };
     // The cut member may end with an error.
-    let members = async { tokio::join!(member("a"), member("b")) };
+    let members = async { tokio::join!(read_and_commit(&cluster, "a"), read_and_commit(&cluster, "b")) };
     tokio::select! {
         ended = members => panic!("both members have ended: {ended:?}"),
         tested = test => tested,
     }
+}
+
+/// Tells the test when a scenario wants its clients.
+struct StartSignal(Notify);
+
+impl Program for StartSignal {
+    fn start(&self) {
+        self.0.notify_one();
+    }
+
+    fn kill(&self) {
+        unreachable!("only client-crashes kills");
+    }
+
+    fn is_done(&self) -> bool {
+        false
+    }
+}
+
+/// The scenarios that have no test of their own.
+#[tokio::test]
+async fn check_01_scenarios_play_their_faults_and_spare_a_sound_client() -> anyhow::Result<()> {
+    let cluster = EmbeddedCluster::builder().set("min.insync.replicas", "2").start().await?;
+    cluster.create_topic("t", 1, 3).await?;
+    let signal = StartSignal(Notify::new());
+    let write = async || -> anyhow::Result<()> {
+        let producer = Producer::builder(cluster.bootstrap()).build()?;
+        let mut pace = tokio::time::interval(Duration::from_millis(50));
+        pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            pace.tick().await;
+            producer.send(Record::to("t").value("v")).await?.await?;
+        }
+    };
+    let clients = async {
+        signal.0.notified().await;
+        tokio::try_join!(write(), read_and_commit(&cluster, "reader"))
+    };
+    let test = async {
+        for (scenario, fault) in [
+            (Scenario::DeadBootstrapHost, "black hole 1"),
+            (Scenario::DeadHost, "black hole"),
+            (Scenario::RollingRestart, "stop 3"),
+            (Scenario::StaleMetadata, "stale metadata"),
+            (Scenario::CoordinatorDies, "intercept OffsetCommit"),
+            (Scenario::Outage, "kill 3"),
+        ] {
+            let play = cluster.play(scenario, "t").program(&signal);
+            let played = if scenario == Scenario::Outage { play.hold(Duration::ZERO) } else { play }.await?;
+            let report = cluster.report().await?;
+            report.assert_clean();
+            let mut faults = report.timeline.faults.iter().filter(|span| span.from_ms >= played.from_ms);
+            assert!(
+                faults.clone().all(|span| span.to_ms.is_some()),
+                "{scenario}: {:?}",
+                report.timeline.faults
+            );
+            assert!(
+                faults.any(|span| span.what.starts_with(fault)),
+                "{scenario}: {:?}",
+                report.timeline.faults
+            );
+            assert_eq!(cluster.running(), [1, 2, 3], "{scenario}");
+            cluster.wait_for_group("g").await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        ended = clients => panic!("a client has ended: {ended:?}"),
+        tested = test => tested,
+    }
+}
+
+#[test]
+fn check_07_only_scenario_gets_a_start_for_comparison() {
+    let sandbox = Sandbox::new();
+    let script = "while echo x; do sleep 0.05; done | \"$0\" -b {bootstrap} produce -t t";
+    let script = format!("echo start >> starts; {script}");
+    let (finished, text) = check(&sandbox, "--topic t:1 --scenario dead-bootstrap-host", &script);
+    assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
+    assert!(!text.contains("is not known"), "{text}");
+    assert_eq!(std::fs::read_to_string(sandbox.data().with_file_name("starts")).unwrap(), "start\nstart\n");
 }
 
 #[test]
@@ -151,4 +236,20 @@ fn check_18_interrupt_ends_the_whole_process_group() {
     assert_eq!(running.finish().status.code(), Some(130));
     assert!(lines.next().is_none(), "the pipe ends when the shell and its child have ended");
     assert!(test_kill_process(shell).is_err());
+}
+
+#[test]
+fn check_18_kill_of_the_check_ends_the_whole_process_group() {
+    let sandbox = Sandbox::new();
+    let pipe = sandbox.data().with_file_name("pipe");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    // The first record shows that the check has finished the start of the program.
+    let script = "exec >pipe; sleep 600 & \"$0\" -b {bootstrap} consume -t t -c 1; wait";
+    sandbox.file("lines", "line\n".repeat(3_000));
+    let running =
+        sandbox.start(&[&words("check -j 1 --feed t=lines -- sh -c")[..], &[script, MILENA]].concat());
+    let mut lines = std::io::BufRead::lines(std::io::BufReader::new(std::fs::File::open(pipe).unwrap()));
+    assert_eq!(lines.next().unwrap().unwrap(), "line");
+    running.signal(Signal::KILL);
+    assert!(lines.next().is_none(), "the pipe ends when the shell and its children have ended");
 }

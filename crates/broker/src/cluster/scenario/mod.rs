@@ -19,7 +19,7 @@ use rand::rngs::StdRng;
 
 use self::stage::{Halt, Stage};
 use super::{ClusterError, EmbeddedCluster};
-use crate::faults::journal::{ClientRole, to_millis};
+use crate::faults::journal::{ClientRole, Work, to_millis};
 use crate::tasks::MAX_TIMEOUT;
 
 pub use self::catalog::{PlayedScenario, Program, Scenario, UnknownScenario};
@@ -59,6 +59,8 @@ pub struct ClientTraffic {
     pub time_without_faults: Option<Duration>,
     /// Topic, partition and next offset of each client that fetches.
     pub positions: Vec<(String, i32, i64)>,
+    /// The positions that a client has chosen, for example with `auto.offset.reset`, and from which it was sent no record yet.
+    pub chosen_positions: Vec<(String, i32, i64)>,
 }
 
 impl EmbeddedCluster {
@@ -98,19 +100,16 @@ impl EmbeddedCluster {
         let (status, state) = (self.journal.status(), self.registry.cluster_state());
         let record_at = status.work.iter().filter(|work| work.count > 0).map(|work| work.last_at).max();
         let time_since = |at: u64| Duration::from_millis(status.now.saturating_sub(at));
-        let positions =
-            status.work.iter().filter(|work| work.role == ClientRole::Reader).filter_map(|work| {
-                Some((
-                    state.topic_by_id(work.partition.topic)?.0.clone(),
-                    work.partition.number,
-                    work.position,
-                ))
-            });
+        let readers = || status.work.iter().filter(|work| work.role == ClientRole::Reader);
+        let position = |work: &Work| {
+            Some((state.topic_by_id(work.partition.topic)?.0.clone(), work.partition.number, work.position))
+        };
         ClientTraffic {
             has_clients: !status.clients.is_empty(),
             time_without_records: record_at.map(time_since),
             time_without_faults: status.healed_at.map(time_since),
-            positions: positions.collect(),
+            positions: readers().filter_map(position).collect(),
+            chosen_positions: readers().filter(|work| work.has_jumped).filter_map(position).collect(),
         }
     }
 }

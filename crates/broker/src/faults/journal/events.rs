@@ -254,6 +254,8 @@ pub(crate) struct Work {
     pub(crate) acks: i16,
     /// A reader's next offset.
     pub(crate) position: i64,
+    /// Whether a reader has chosen its position, and was sent no record since.
+    pub(crate) has_jumped: bool,
 }
 
 /// A group or a transactional id.

@@ -275,6 +275,7 @@ impl Witness {
             broker,
             acks: 0,
             position: -1,
+            has_jumped: false,
         };
         Some(state.work.entry(key).or_insert(new))
     }
@@ -308,6 +309,7 @@ impl Witness {
         } else if !has_moved {
             return;
         }
+        work.has_jumped = fetch.to <= fetch.from;
         self.push(state, Deed::Fetch(fetch), None);
     }
 
@@ -404,6 +406,20 @@ mod tests {
         journal.end_faults(|_, _| true);
         journal.start();
         assert!(journal.copy().unwrap().faults.is_empty());
+    }
+
+    #[test]
+    fn reader_has_jumped_until_it_is_sent_a_record() {
+        let journal = Arc::new(Journal::default());
+        journal.start();
+        let witness = journal.witness(1, &Arc::default(), ClientName::default).unwrap();
+        let partition = JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 };
+        for (from, to, has_jumped) in
+            [(0, 2, false), (2, 2, false), (9, 9, true), (9, 9, true), (9, 10, false)]
+        {
+            witness.record_fetch(SeenFetch { partition, from, to, reads_committed: false });
+            assert_eq!(journal.status().work[0].has_jumped, has_jumped, "{from}..{to}");
+        }
     }
 
     #[test]
