@@ -3,12 +3,16 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import type { Socket } from "node:net";
 import { createInterface } from "node:readline";
+import * as timers from "node:timers";
 
 const PROTOCOL = 1;
 const VERSION: string = require("../package.json").version;
 const LOG_LINES = 30;
 const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 30_000;
+const PARENT_PID = process.ppid;
+// A test can replace the timers later.
+const { setInterval, clearInterval } = timers;
 
 export type Json = Record<string, any>;
 export type ClusterErrorKind = "invalid" | "failed" | "timed-out" | "cancelled" | "not-tested" | "process";
@@ -37,6 +41,21 @@ function findBinary(): string {
         "can have left it out.",
     );
   }
+}
+
+/**
+ * The workers of Vitest and Jest do not notice that their runner was killed. A wait or a client would keep a worker
+ * running, and so its cluster. Jest hides the event `disconnect` from tests, so this polls.
+ */
+function endWithTestRunner(): NodeJS.Timeout | undefined {
+  if (!process.connected || !(process.env.VITEST_WORKER_ID ?? process.env.JEST_WORKER_ID)) return;
+  return setInterval(() => {
+    try {
+      process.kill(PARENT_PID, 0);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === "ESRCH") process.kill(process.pid, "SIGKILL");
+    }
+  }, 1000).unref();
 }
 
 export class BrokerProcess {
@@ -81,8 +100,10 @@ export class BrokerProcess {
     createInterface(this.#child.stderr).on("line", (line) => {
       if (this.#log.push(line) > LOG_LINES) this.#log.shift();
     });
+    const watchdog = endWithTestRunner();
     this.#closed = new Promise((resolve) =>
       this.#child.on("close", (code, signal) => {
+        clearInterval(watchdog);
         this.#cause ??= `${this.#binary} has ended with ${signal ? `signal ${signal}` : `exit code ${code}`}`;
         for (const { settle } of this.#pending.values()) settle({ ok: false, kind: "process", error: this.#cause });
         this.#pending.clear();
