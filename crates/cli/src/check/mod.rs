@@ -108,7 +108,7 @@ fn plan(args: CheckArgs) -> anyhow::Result<CheckPlan> {
         );
     }
     let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(()) % 1_000_000);
-    Ok(CheckPlan { args, topics, files, seed, startup_time: parking_lot::Mutex::default() })
+    Ok(CheckPlan { args, topics, files, seed, usual_start: parking_lot::Mutex::default() })
 }
 
 /// Runs the scenarios, and prints each result when it is there. Returns them in the order of the scenarios.
@@ -128,7 +128,7 @@ async fn run_all(
     bar.enable_steady_tick(Duration::from_millis(200));
     if let [scenario @ Scenario::DeadBootstrapHost] = *waiting.make_contiguous() {
         bar.set_message("a start without faults, for comparison");
-        plan.measure_startup(scenario).await?;
+        plan.measure_start(scenario).await?;
     }
     let (mut playing, mut runs) = (Vec::new(), Vec::<ScenarioRun>::new());
     loop {
@@ -145,7 +145,8 @@ async fn run_all(
         playing.retain(|name| *name != run.scenario.name());
         bar.inc(1);
         bar.suspend(|| print(&run.to_string()))?;
-        let has_never_worked = plan.startup_time.lock().is_none() && run.report.clients.is_empty();
+        let has_never_worked =
+            plan.usual_start.lock().startup_time.is_none() && run.report.clients.is_empty();
         runs.push(run);
         if has_never_worked && !(waiting.is_empty() && tasks.is_empty()) {
             bar.suspend(|| {

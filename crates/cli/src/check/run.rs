@@ -30,6 +30,8 @@ const GRACE: Duration = Duration::from_secs(30);
 /// The feed stays steady after a scenario, until the program has fetched the lines of this time. Otherwise the work on its rest would look
 /// like a stall that the fault has caused.
 const STEADY_AFTER_FAULT: Duration = Duration::from_secs(3);
+/// How long a start for comparison waits for the first output. A program may have none.
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The brokers handle the last requests of a program that has ended in this time.
 const LAST_REQUESTS: Duration = Duration::from_millis(300);
 /// The silence after which a program that has committed its input has no more work.
@@ -44,8 +46,15 @@ pub(super) struct CheckPlan {
     pub(super) topics: Vec<TopicSpec>,
     pub(super) files: Vec<Arc<FeedFile>>,
     pub(super) seed: u64,
-    /// The longest time from a start of the program to its first fetch or write, with all brokers there.
-    pub(super) startup_time: Mutex<Option<Duration>>,
+    pub(super) usual_start: Mutex<UsualStart>,
+}
+
+/// The longest times that a start of the program has needed with all brokers there.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct UsualStart {
+    /// Until its first fetch or write.
+    pub(super) startup_time: Option<Duration>,
+    time_to_first_write: Option<Duration>,
 }
 
 impl CheckPlan {
@@ -79,26 +88,43 @@ impl CheckPlan {
         run.finish(has_hung).await
     }
 
-    /// Starts the program on a cluster without faults, only to learn its [`startup_time`](Self::startup_time).
-    pub(super) async fn measure_startup(&self, scenario: Scenario) -> anyhow::Result<()> {
-        let cluster = self.start_cluster().await?;
+    /// Starts the program on a cluster without faults, only to learn its [`UsualStart`].
+    pub(super) async fn measure_start(&self, scenario: Scenario) -> anyhow::Result<()> {
+        let cluster = Arc::new(self.start_cluster().await?);
         cluster.start_journal();
-        let process = self.process(scenario, &cluster.bootstrap(), None);
+        let (process, feed) =
+            (self.process(scenario, &cluster.bootstrap(), None), Feed::start(&cluster, &self.files));
         process.start();
-        while !process.has_ended() && process.running_time() < Some(self.args.timeout) {
-            if has_begun(&cluster.traffic()) {
-                self.record_startup(&process);
+        let (mut is_starting, mut until) = (true, Instant::now() + self.args.timeout);
+        while !process.has_ended() && Instant::now() < until {
+            sleep(WATCH_INTERVAL).await;
+            let traffic = cluster.traffic();
+            if self.record_start(&process, &traffic, &mut is_starting) {
+                until = Instant::now() + FIRST_WRITE_TIMEOUT;
+            }
+            if traffic.time_to_first_write.is_some() || (!is_starting && feed.is_empty()) {
                 break;
             }
-            sleep(WATCH_INTERVAL).await;
         }
         process.terminate(GRACE.min(self.args.timeout)).await;
         Ok(())
     }
 
-    fn record_startup(&self, process: &CheckedProcess) {
-        let longest = &mut *self.startup_time.lock();
-        *longest = process.running_time().max(*longest);
+    /// Updates the [`UsualStart`]. Returns true if the program has begun its work since the last call.
+    fn record_start(
+        &self,
+        process: &CheckedProcess,
+        traffic: &ClientTraffic,
+        is_starting: &mut bool,
+    ) -> bool {
+        let usual = &mut *self.usual_start.lock();
+        usual.time_to_first_write = traffic.time_to_first_write.max(usual.time_to_first_write);
+        let has_begun =
+            *is_starting && (traffic.time_without_records.is_some() || !traffic.positions.is_empty());
+        if has_begun {
+            (usual.startup_time, *is_starting) = (process.running_time().max(usual.startup_time), false);
+        }
+        has_begun
     }
 
     async fn start_cluster(&self) -> anyhow::Result<EmbeddedCluster> {
@@ -161,11 +187,6 @@ impl CheckPlan {
     }
 }
 
-/// Whether the program has fetched or written.
-fn has_begun(traffic: &ClientTraffic) -> bool {
-    traffic.time_without_records.is_some() || !traffic.positions.is_empty()
-}
-
 /// Whether a group has nothing left to commit in a partition. A member that was reset to the end never commits that position.
 fn is_settled(offset: &GroupOffset, traffic: &ClientTraffic) -> bool {
     offset.is_caught_up
@@ -221,15 +242,13 @@ impl Run<'_> {
     /// Waits until the program has ended, or has no more work. Returns true if it hangs with input that it has not fetched.
     async fn watch(&self) -> anyhow::Result<bool> {
         let (mut progress, mut progress_at) = (InputProgress::default(), Instant::now());
-        let (timeout, mut is_starting) =
-            (self.plan.args.timeout, self.scenario != Scenario::DeadBootstrapHost);
+        let (timeout, mut is_starting) = (self.plan.args.timeout, true);
         let has_hung = loop {
             sleep(WATCH_INTERVAL).await;
             self.feed.check()?;
             let (traffic, is_playing) = (self.cluster.traffic(), self.is_playing.load(Ordering::Relaxed));
-            if is_starting && has_begun(&traffic) {
-                is_starting = false;
-                self.plan.record_startup(self.process);
+            if self.scenario != Scenario::DeadBootstrapHost {
+                self.plan.record_start(self.process, &traffic, &mut is_starting);
             }
             if self.process.is_done() || (!is_playing && self.feed.written() == 0) {
                 break false;
@@ -306,10 +325,14 @@ impl Run<'_> {
         if let Some(limit) = args.max_stall {
             request = request.max_stall(limit);
         }
-        match *self.plan.startup_time.lock() {
-            Some(time) => request.startup_time(time),
-            None => request,
+        let usual = *self.plan.usual_start.lock();
+        if let Some(time) = usual.startup_time {
+            request = request.startup_time(time);
         }
+        if let Some(time) = usual.time_to_first_write {
+            request = request.time_to_first_write(time);
+        }
+        request
     }
 
     /// Ends the program, and makes the report.

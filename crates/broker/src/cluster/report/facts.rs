@@ -26,6 +26,7 @@ pub(super) struct Expectations {
     pub(super) is_exactly_once: bool,
     pub(super) max_stall: Option<Duration>,
     pub(super) startup_time: Option<Duration>,
+    pub(super) time_to_first_write: Option<Duration>,
 }
 
 /// The input of the report. It has no clock and no access to the cluster.

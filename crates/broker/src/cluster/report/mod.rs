@@ -77,6 +77,12 @@ impl ReportRequest<'_> {
         self
     }
 
+    /// Sets the [`time_to_first_write`](crate::ClientTraffic::time_to_first_write) of a program, if all brokers are there.
+    pub fn time_to_first_write(mut self, time: Duration) -> Self {
+        self.expected.time_to_first_write = Some(time);
+        self
+    }
+
     async fn run(self) -> Result<Report, ClusterError> {
         let Self { cluster, expected } = self;
         if let Some((input, _)) =

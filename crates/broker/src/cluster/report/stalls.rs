@@ -140,10 +140,26 @@ fn busy_times(facts: &Facts, pauses: &[Pause], client: ClientIndex) -> Vec<Range
     let (waited, offsets) = own()
         .filter(|pause| !pause.overlaps_fault(facts))
         .fold((0, 0), |(waited, offsets), pause| (waited + pause.length(), offsets + pause.previous_offsets));
+    let written = || facts.appends().filter(|(event, _)| event.client.is_some());
+    let writes_each_record = written().map(|(_, append)| append.records()).sum::<u64>() * 2 >= offsets;
+    let writes: Vec<Millis> = written().map(|(event, _)| event.at).collect();
+    let time_for = |count: u64| count.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
     // A reader that soon takes the next records of a partition is not behind.
     let behind = own().filter(|pause| pause.length() >= MIN_STALL / 2).map(|pause| {
-        let needed = pause.previous_offsets.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
-        pause.previous_at..pause.at.min(pause.previous_at.saturating_add(needed))
+        let start = pause.previous_at;
+        let mut end = pause.at.min(start.saturating_add(time_for(pause.previous_offsets)));
+        // Such a program is no longer busy when its output ends.
+        if writes_each_record {
+            let (mut last, gap) = (start, MIN_STALL.max(time_for(1)));
+            for &at in &writes[writes.partition_point(|at| *at <= start)..] {
+                if last >= end || at - last >= gap {
+                    break;
+                }
+                last = at;
+            }
+            end = end.min(last + gap / 2);
+        }
+        start..end
     });
     let mut times: Vec<_> = behind.collect();
     times.sort_by_key(|time| time.start);
@@ -244,7 +260,12 @@ fn servable_at(facts: &Facts, pause: &Pause) -> Millis {
     });
     let times =
         elections.map(|seen| seen.at).filter(|at| *at <= pause.at).chain(refusals.map(|event| event.at));
-    times.chain(faults.map(|fault| fault.to.unwrap_or(pause.at).min(pause.at))).max().unwrap_or(0)
+    let end_of = |fault: &SeenFault| {
+        // A crash ends when the program connects. It then needs the rest of its usual start.
+        let startup = facts.expected.startup_time.filter(|_| fault.hindrance == Hindrance::Crash);
+        fault.to.map_or(pause.at, |to| to.saturating_add(startup.map_or(0, to_millis))).min(pause.at)
+    };
+    times.chain(faults.map(end_of)).max().unwrap_or(0)
 }
 
 fn hinders(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
@@ -334,10 +355,14 @@ fn late_first_write(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Op
     let (read, _) = facts.fetches().find(|(event, fetch)| event.at >= started_at && fetch.to > fetch.from)?;
     let (written, append) =
         facts.appends().find(|(event, _)| event.at >= started_at && event.client.is_some())?;
-    // Only the record's timestamp shows that the program had something to write.
-    let created_at = Some(facts.time_of(append.created_at_unix_ms)).filter(|at| *at >= started_at)?;
-    let stall =
-        written.at.checked_sub(created_at.max(read.at)).filter(|stall| *stall >= floor.max(USUAL_STARTUP))?;
+    let created_at = Some(facts.time_of(append.created_at_unix_ms)).filter(|at| *at >= started_at);
+    // Java sets the timestamp only after it has waited for metadata. Then only a run without faults shows when the record was due.
+    let due_at = facts
+        .expected
+        .time_to_first_write
+        .map(|usual| read.at.saturating_add(to_millis(usual).saturating_mul(2)));
+    let wanted_at = created_at.into_iter().chain(due_at).min()?.max(read.at);
+    let stall = written.at.checked_sub(wanted_at).filter(|stall| *stall >= floor.max(USUAL_STARTUP))?;
     let (name, place) = (facts.name(written.client?), facts.place(append.partition, None, Some(written.at)));
     let summary = format!("{name} needed {} for its first write, to {place}.", seconds(stall));
     let finding = Finding::new(FindingKind::Stalled, Some(name), stall, summary);

@@ -430,6 +430,11 @@ fn check_07_work_of_a_slow_reader_is_no_stall() {
         ),
         ("busy with another partition", |h| read_other(read_backlog(h).wait(5_000), 1).fetch(55..56), &[]),
         (
+            "its output has ended",
+            |h| read_other(read_backlog(h).write(&"a".repeat(50), -1, true).wait(5_000), 1).fetch(55..56),
+            &[(Stalled, 4_019)],
+        ),
+        (
             "done with the other partition",
             |h| read_other(read_backlog(h).fetch(55..56).wait(5_000), 1),
             &[(Stalled, 5_029)],
@@ -445,6 +450,14 @@ fn check_07_start_is_compared_with_the_usual_one() {
         history.0.expected.startup_time = Some(Duration::from_secs(4));
         history.fault(Hindrance::Brokers(vec![3]), None).feed("a")
     }
+    fn usual(history: &mut History, seconds: u64) -> &mut History {
+        history.0.expected.time_to_first_write = Some(Duration::from_secs(seconds));
+        start(history)
+    }
+    fn restart(history: &mut History) -> &mut History {
+        history.0.expected.startup_time = Some(Duration::from_secs(4));
+        history.work(0).crash()
+    }
     check(&[
         ("as usual", |h| start(h).wait(5_000).fetch(0..1), &[]),
         ("late", |h| start(h).wait(13_980).fetch(0..1), &[(Stalled, 10_000)]),
@@ -454,6 +467,14 @@ fn check_07_start_is_compared_with_the_usual_one() {
             &[(Stalled, 10_000)],
         ),
         ("late result", |h| start(h).fetch(0..1).wait(9_990).write("a", -1, true), &[]),
+        (
+            "later than usual",
+            |h| usual(h, 1).fetch(0..1).wait(9_990).write("a", -1, true),
+            &[(Stalled, 8_000)],
+        ),
+        ("always late", |h| usual(h, 9).fetch(0..1).wait(9_990).write("a", -1, true), &[]),
+        ("start after a crash", |h| restart(h).wait(4_000).write("f", -1, true), &[]),
+        ("stall after a crash", |h| restart(h).wait(8_891).write("f", -1, true), &[(Stalled, 5_000)]),
     ]);
 }
 

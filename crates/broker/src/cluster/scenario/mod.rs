@@ -57,6 +57,8 @@ pub struct ClientTraffic {
     pub time_without_records: Option<Duration>,
     /// The time since the last fault ended, or since the journal started. `None` during a fault.
     pub time_without_faults: Option<Duration>,
+    /// The time from the first record that a client was sent to the first one that a client wrote. `None` unless both happened in this order.
+    pub time_to_first_write: Option<Duration>,
     /// Topic, partition and next offset of each client that fetches.
     pub positions: Vec<(String, i32, i64)>,
     /// The positions that a client has chosen, for example with `auto.offset.reset`, and from which it was sent no record yet.
@@ -104,7 +106,15 @@ impl EmbeddedCluster {
         let position = |work: &Work| {
             Some((state.topic_by_id(work.partition.topic)?.0.clone(), work.partition.number, work.position))
         };
+        let first_at = |role| {
+            let work = status.work.iter().filter(|work| work.role == role && work.count > 0);
+            work.map(|work| work.first_at).min()
+        };
+        let first_records = first_at(ClientRole::Writer).zip(first_at(ClientRole::Reader));
         ClientTraffic {
+            time_to_first_write: first_records
+                .and_then(|(written_at, read_at)| written_at.checked_sub(read_at))
+                .map(Duration::from_millis),
             has_clients: !status.clients.is_empty(),
             time_without_records: record_at.map(time_since),
             time_without_faults: status.healed_at.map(time_since),
