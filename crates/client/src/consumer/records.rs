@@ -223,7 +223,7 @@ impl ConsumerRecords {
 
     /// Creates a poll of partition 0 of the topic `t`.
     #[cfg(test)]
-    pub(crate) fn for_test(offsets: std::ops::Range<i64>, batches: Vec<u8>) -> Self {
+    pub(crate) fn for_test(offsets: std::ops::Range<i64>, batches: impl Into<Bytes>) -> Self {
         let batches = milena_protocol::records::AnyRecordBatches::new(batches.into());
         Self {
             topic: Arc::from("t"),

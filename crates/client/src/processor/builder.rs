@@ -23,6 +23,7 @@ const RETRY: Backoff = Backoff::exponential(Duration::from_millis(100));
 /// By default, a partition may have this many waiting records for each concurrent handler.
 const WAITING_PER_HANDLER: usize = 10;
 const WAITING_RECORDS_MIN: usize = 1_000;
+const WAITING_PER_KEY: usize = 100;
 const WAITING_BYTES: usize = 16 << 20;
 /// With the next two, a shutdown fits into the 30 s that Kubernetes gives it.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,6 +60,7 @@ impl GroupConsumer {
             retry: RETRY,
             handler_timeout: None,
             waiting_records: None,
+            waiting_per_key: WAITING_PER_KEY,
             waiting_bytes: WAITING_BYTES,
             dead_letters: None,
             drain_timeout: None,
@@ -84,6 +86,7 @@ pub struct Processor {
     retry: Backoff,
     handler_timeout: Option<Duration>,
     waiting_records: Option<usize>,
+    waiting_per_key: usize,
     waiting_bytes: usize,
     dead_letters: Option<DeadLetterTopic>,
     drain_timeout: Option<Duration>,
@@ -99,12 +102,17 @@ impl Processor {
     }
 
     /// Sets the attempts for a record (5, with pauses from 100 ms on). Later records of its key wait meanwhile.
+    ///
+    /// If the handler's database is down for longer, all records use their attempts. To wait instead, set `attempts(u32::MAX)`, and return
+    /// a [permanent](HandlerError::permanent) error for invalid records.
     pub fn retry(mut self, backoff: Backoff) -> Self {
         self.retry = backoff;
         self
     }
 
     /// Drops the future of a handler after this time, and counts that as a failed attempt. By default there is no limit.
+    ///
+    /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.handler_timeout = Some(timeout);
         self
@@ -125,6 +133,14 @@ impl Processor {
     /// how many finished records come again if a slow record misses the [`drain_timeout`](Self::drain_timeout).
     pub fn max_waiting_records(mut self, records: usize) -> Self {
         self.waiting_records = Some(records);
+        self
+    }
+
+    /// Sets how many unfinished records one key may have until its partition pauses (100). Only for [`Order::ByKey`].
+    ///
+    /// A rebalance must run them one after the other. So this number of handlers should fit into the [`drain_timeout`](Self::drain_timeout).
+    pub fn max_waiting_per_key(mut self, records: usize) -> Self {
+        self.waiting_per_key = records;
         self
     }
 
@@ -220,6 +236,7 @@ impl Processor {
         let default_records = self.concurrency.saturating_mul(WAITING_PER_HANDLER).max(WAITING_RECORDS_MIN);
         let waiting_limit = WaitingLimit {
             records: self.waiting_records.unwrap_or(default_records),
+            records_per_key: self.waiting_per_key,
             bytes: self.waiting_bytes,
         };
         let zeros = [
@@ -227,6 +244,7 @@ impl Processor {
             ("attempts", self.retry.attempts == 0),
             ("handler_timeout", self.handler_timeout == Some(Duration::ZERO)),
             ("max_waiting_records", waiting_limit.records == 0),
+            ("max_waiting_per_key", waiting_limit.records_per_key == 0),
             ("max_waiting_bytes", waiting_limit.bytes == 0),
         ];
         if let Some((name, _)) = zeros.iter().find(|(_, is_zero)| *is_zero) {

@@ -2,7 +2,9 @@
 
 use std::collections::hash_map::Entry;
 use std::hash::BuildHasher;
+use std::time::Duration;
 
+use bytes::Bytes;
 use foldhash::HashMap;
 use foldhash::quality::RandomState;
 use milena_core::time::Instant;
@@ -11,6 +13,9 @@ use super::offset_window::{OffsetWindow, Place};
 use super::rules::{Order, WaitingLimit};
 use crate::consumer::records::ConsumerRecord;
 use crate::error::Result;
+
+/// A record is a slice of a fetch response, and keeps all of it in memory. After this time, the record is copied.
+const COPY_AGE: Duration = Duration::from_millis(100);
 
 /// The records that run one after the other. Keys with the same hash share a lane, which only costs concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -47,9 +52,9 @@ pub(super) enum WorkPhase {
         limit: Place,
         deadline: Instant,
     },
-    /// The work has ended. The last commit is in flight if `is_sent`.
+    /// The work has ended. The last commit is sent at `send_at`, which is never while it is in flight.
     Committing {
-        is_sent: bool,
+        send_at: Instant,
         deadline: Instant,
     },
     /// The reader is dropped when the partition is revoked, or when the run ends. Before that, it would come back.
@@ -67,6 +72,8 @@ pub(super) struct PartitionWork {
     pub(super) running: usize,
     /// The place after the highest record that has started.
     pub(super) started_until: Place,
+    /// The records before this place do not keep their responses in memory.
+    copied_until: Place,
     pub(super) phase: WorkPhase,
     pub(super) is_revoked: bool,
     /// Whether the reader waits for records.
@@ -78,8 +85,16 @@ struct Lanes {
     order: Order,
     /// Random, so that a sender cannot choose keys that share a lane.
     key_hasher: RandomState,
-    /// The last record of each lane that has unfinished ones.
-    last: HashMap<LaneId, Place>,
+    /// The lanes that have unfinished records.
+    queues: HashMap<LaneId, LaneQueue>,
+    /// The key that has reached its bound. No record enters meanwhile, so there is at most one.
+    full: Option<LaneId>,
+}
+
+#[derive(Debug)]
+struct LaneQueue {
+    last: Place,
+    len: usize,
 }
 
 impl Lanes {
@@ -96,11 +111,17 @@ impl PartitionWork {
     pub(super) fn new(order: Order, phase: WorkPhase) -> Self {
         Self {
             window: OffsetWindow::new(),
-            lanes: Lanes { order, key_hasher: RandomState::default(), last: HashMap::default() },
+            lanes: Lanes {
+                order,
+                key_hasher: RandomState::default(),
+                queues: HashMap::default(),
+                full: None,
+            },
             unfinished: 0,
             bytes: 0,
             running: 0,
             started_until: Place::default(),
+            copied_until: Place::default(),
             phase,
             is_revoked: false,
             is_polling: false,
@@ -108,12 +129,12 @@ impl PartitionWork {
     }
 
     pub(super) fn has_room(&self, limit: WaitingLimit) -> bool {
-        self.window.len() < limit.records && self.bytes < limit.bytes
+        self.window.len() < limit.records && self.bytes < limit.bytes && self.lanes.full.is_none()
     }
 
     /// Adds the next polled record, if there is one. Returns its place if no earlier record of its lane is unfinished.
     #[inline]
-    pub(super) fn admit(&mut self, number: u64, now: Instant) -> Result<Option<Place>> {
+    pub(super) fn admit(&mut self, number: u64, limit: WaitingLimit, now: Instant) -> Result<Option<Place>> {
         let (mut lane, mut bytes) = (None, 0);
         let admitted = self.window.admit(|record| {
             (lane, bytes) = (self.lanes.lane_of(&record), size_of_record(&record));
@@ -122,7 +143,13 @@ impl PartitionWork {
         let Some(place) = admitted? else { return Ok(None) };
         self.unfinished += 1;
         self.bytes += bytes;
-        let predecessor = lane.and_then(|lane| self.lanes.last.insert(lane, place));
+        let Some(lane) = lane else { return Ok(Some(place)) };
+        let queue = self.lanes.queues.entry(lane).or_insert(LaneQueue { last: place, len: 0 });
+        let predecessor = Some(std::mem::replace(&mut queue.last, place)).filter(|_| queue.len > 0);
+        queue.len += 1;
+        if queue.len >= limit.records_per_key && self.lanes.order == Order::ByKey {
+            self.lanes.full = Some(lane);
+        }
         let Some(predecessor) = predecessor.and_then(|place| self.window.get_mut(place)) else {
             return Ok(Some(place));
         };
@@ -136,12 +163,31 @@ impl PartitionWork {
         let job = self.window.finish(place)?;
         self.unfinished -= 1;
         self.bytes -= size_of_record(&job.record);
-        if let Entry::Occupied(last) = self.lanes.last.entry(job.lane?)
-            && *last.get() == place
-        {
-            last.remove();
+        if let Entry::Occupied(mut queue) = self.lanes.queues.entry(job.lane?) {
+            self.lanes.full.take_if(|full| full == queue.key());
+            queue.get_mut().len -= 1;
+            if queue.get().len == 0 {
+                queue.remove();
+            }
         }
         Some((job.successor?, self.window.get_mut(job.successor?)?.number))
+    }
+
+    /// Copies the records that have waited for some time, so that the bound in bytes limits their memory.
+    pub(super) fn copy_old_records(&mut self, now: Instant) {
+        self.copied_until = self.copied_until.max(self.window.first());
+        while self.copied_until < self.window.end() {
+            if let Some(Job { record, admitted_at, .. }) = self.window.get_mut(self.copied_until) {
+                if now < *admitted_at + COPY_AGE {
+                    return;
+                }
+                for bytes in [&mut record.key, &mut record.value].into_iter().flatten() {
+                    *bytes = Bytes::copy_from_slice(bytes);
+                }
+                record.headers = record.headers.with(&[]);
+            }
+            self.copied_until = self.copied_until.next();
+        }
     }
 
     pub(super) fn may_start(&self, place: Place) -> bool {
@@ -163,6 +209,6 @@ impl PartitionWork {
 }
 
 fn size_of_record(record: &ConsumerRecord) -> usize {
-    let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_ref().map_or(0, bytes::Bytes::len));
+    let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_ref().map_or(0, Bytes::len));
     key + value + record.headers.encoded_len()
 }

@@ -64,6 +64,8 @@ impl Backoff {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingLimit {
     pub(super) records: usize,
+    /// A drain must run the records of a key one by one. With a long queue, it would miss its deadline.
+    pub(super) records_per_key: usize,
     pub(super) bytes: usize,
 }
 

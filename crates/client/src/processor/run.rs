@@ -3,10 +3,11 @@
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use milena_core::time::Instant;
+use tokio::task::coop;
 
 use super::gauges::WorkCounts;
 #[cfg(feature = "simulation")]
@@ -16,10 +17,9 @@ use super::task_pool::{TaskPool, WakeQueue};
 use crate::consumer::group::{GroupControl, PartitionReader, Partitions};
 use crate::error::Result;
 
-/// The most polls of handlers in a turn. Tokio allows a task 128 operations in a turn, and only wakes the later ones again.
-const POLLS_PER_TURN: usize = 120;
-/// Handlers that compute for long must not hide a revocation or a shutdown.
-const TURN_TIME_MAX: Duration = Duration::from_millis(5);
+/// A turn polls woken tasks, and then starts new ones. Each half has these limits, so that neither hides the other, or a revocation.
+const POLLS_MAX: usize = 60;
+const POLL_TIME_MAX: Duration = Duration::from_millis(5);
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -28,6 +28,7 @@ struct Reader {
     /// Waits for the revocation, and after that for the loss. None after both.
     next_change: Option<BoxFuture<()>>,
     is_revoked: bool,
+    last_commit: Option<BoxFuture<Result<()>>>,
 }
 
 /// `F` is the future of a task. If the run is dropped, its tasks end before its readers let other members begin.
@@ -120,8 +121,12 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         self.observer.report(ProcessorEvent::Assigned(reader.topic_partition()));
         let ReaderId(index) = self.scheduler.add_reader(reader.topic_partition().clone());
         self.readers.resize_with(self.readers.len().max(index + 1), || None);
-        self.readers[index] =
-            Some(Reader { next_change: Some(Box::pin(reader.revoked())), reader, is_revoked: false });
+        self.readers[index] = Some(Reader {
+            next_change: Some(Box::pin(reader.revoked())),
+            reader,
+            is_revoked: false,
+            last_commit: None,
+        });
         self.reader_wakes.waker(index).wake_by_ref();
     }
 
@@ -130,6 +135,7 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         while let Some(index) = self.reader_wakes.next(cx) {
             self.poll_ownership(ReaderId(index), now);
             self.poll_records(ReaderId(index), now);
+            self.poll_last_commit(ReaderId(index), now);
         }
         if let Some(Poll::Ready(result)) = self.commit.as_mut().map(|commit| commit.as_mut().poll(cx)) {
             self.commit = None;
@@ -137,8 +143,9 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         }
         // The handlers of a lost partition must not be polled again.
         let mut has_more = self.run_actions(now);
-        has_more |= self.poll_tasks(cx, start, now);
-        let now = self.control.clock.now();
+        has_more |= self.poll_woken_tasks(cx);
+        let now = self.start_tasks(start);
+        self.poll_overdue_tasks(now);
         self.scheduler.advance(now);
         has_more |= self.run_actions(now);
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner) = self.scheduler.counts();
@@ -190,35 +197,65 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         true
     }
 
-    /// Polls the woken tasks, and starts new ones. Returns whether the turn has ended before all were polled.
-    fn poll_tasks(&mut self, cx: &Context<'_>, start: &impl Fn(Task) -> F, mut now: Instant) -> bool {
-        let turn_end = now + TURN_TIME_MAX;
-        let mut may_have_woken = true;
-        for step in 0..POLLS_PER_TURN {
-            // Half of the turn is kept for new tasks. Otherwise handlers that always wake themselves would block them.
-            let may_poll_woken = may_have_woken && step < POLLS_PER_TURN / 2;
-            let (task, outcome) = if may_poll_woken && let Some(index) = self.tasks.next_woken(cx) {
-                (TaskId(index), self.tasks.poll(index))
-            } else {
-                may_have_woken &= !may_poll_woken;
-                let Some((task, work)) = self.next_task(now) else { return may_have_woken };
-                (task, self.tasks.start(task.0, start(work)))
-            };
-            now = self.control.clock.now();
-            if let Some(outcome) = outcome {
-                self.scheduler.complete_task(task, outcome, now);
-            }
-            if now >= turn_end {
+    fn poll_last_commit(&mut self, id: ReaderId, now: Instant) {
+        let Some(Some(own)) = self.readers.get_mut(id.0) else { return };
+        let mut cx = Context::from_waker(self.reader_wakes.waker(id.0));
+        if let Some(Poll::Ready(result)) =
+            own.last_commit.as_mut().map(|commit| commit.as_mut().poll(&mut cx))
+        {
+            own.last_commit = None;
+            self.scheduler.complete_last_commit(id, result, now);
+        }
+    }
+
+    /// Returns whether more tasks may be woken.
+    fn poll_woken_tasks(&mut self, cx: &Context<'_>) -> bool {
+        let end_at = self.control.clock.now() + POLL_TIME_MAX;
+        for _ in 0..POLLS_MAX {
+            let Some(index) = self.tasks.next_woken(cx) else { return false };
+            let outcome = self.tasks.poll(index);
+            // When tokio's budget is used up, the next handlers could not work, and would lose their places in the queue.
+            if self.note_poll(TaskId(index), outcome) >= end_at || !coop::has_budget_remaining() {
                 break;
             }
         }
         true
     }
 
-    /// After a freeze of the process, no task starts until the coordinator has confirmed the membership (consumer_98).
+    /// Returns the time afterwards.
+    fn start_tasks(&mut self, start: &impl Fn(Task) -> F) -> Instant {
+        let mut now = self.control.clock.now();
+        let end_at = now + POLL_TIME_MAX;
+        for _ in 0..POLLS_MAX {
+            // After a freeze of the process, no task starts until the coordinator has confirmed the membership (consumer_98).
+            if now >= end_at || !self.control.handle.is_readable(now) {
+                break;
+            }
+            let Some((id, task)) = self.scheduler.next_task(now) else { break };
+            let outcome = self.tasks.start(id.0, start(task));
+            now = self.note_poll(id, outcome);
+        }
+        now
+    }
+
+    fn poll_overdue_tasks(&mut self, now: Instant) {
+        for id in self.scheduler.overdue_tasks(now) {
+            let poll = coop::unconstrained(poll_fn(|_| Poll::Ready(self.tasks.poll(id.0))));
+            let polled = pin!(poll).poll(&mut Context::from_waker(Waker::noop()));
+            if let Poll::Ready(outcome) = polled {
+                self.note_poll(id, outcome);
+            }
+        }
+    }
+
+    /// Returns the time after the poll of a task.
     #[inline]
-    fn next_task(&mut self, now: Instant) -> Option<(TaskId, Task)> {
-        if self.control.handle.is_readable(now) { self.scheduler.next_task(now) } else { None }
+    fn note_poll(&mut self, task: TaskId, outcome: Option<TaskOutcome>) -> Instant {
+        let now = self.control.clock.now();
+        if let Some(outcome) = outcome {
+            self.scheduler.complete_task(task, outcome, now);
+        }
+        now
     }
 
     /// Returns whether the actions need another turn.
@@ -241,6 +278,15 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
                     let control = self.control.clone();
                     self.commit = Some(Box::pin(async move { control.commit().await }));
                     has_more = true;
+                }
+                Action::CommitLast(id) => {
+                    if let Some(own) = &mut self.readers[id.0] {
+                        let (control, partition) =
+                            (self.control.clone(), own.reader.topic_partition().clone());
+                        own.last_commit =
+                            Some(Box::pin(async move { control.commit_partition(&partition).await }));
+                        self.reader_wakes.waker(id.0).wake_by_ref();
+                    }
                 }
                 Action::Release(id) => {
                     #[cfg(feature = "simulation")]

@@ -24,6 +24,8 @@ use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
 const DEAD_LETTER_RETRY: Backoff = Backoff::exponential(Duration::from_millis(100)).attempts(u32::MAX);
 /// The pause before the last commit of a partition is sent again.
 const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
+/// If a timeout is noticed later than this, the thread was held up. The executor then gets this time to notice what has arrived meanwhile.
+const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
 
 /// A partition with a reader. Its index is used again after [`Action::Release`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,8 +58,10 @@ pub(super) enum Action {
     Cancel(TaskId),
     /// Mark the records before the position as handled.
     Store(ReaderId, HandledPosition),
-    /// Commit the stored positions, and pass the result to [`Scheduler::complete_commit`].
+    /// Commit the stored positions of all partitions, and pass the result to [`Scheduler::complete_commit`].
     Commit,
+    /// Commit one partition, and pass the result to [`Scheduler::complete_last_commit`]. The error of another partition must not affect it.
+    CommitLast(ReaderId),
     /// Drop the reader.
     Release(ReaderId),
 }
@@ -104,6 +108,7 @@ struct RunningTask {
     job: JobId,
     is_handler: bool,
     timeout_at: Instant,
+    has_had_grace: bool,
 }
 
 #[derive(Debug)]
@@ -114,12 +119,34 @@ struct RunningTasks {
     first_timeout_at: Instant,
 }
 
-/// One commit is in flight at a time. It covers all partitions.
+/// The commits of all partitions. One is in flight at a time.
 #[derive(Debug)]
 struct CommitSchedule {
     is_in_flight: bool,
     due_at: Instant,
-    not_before: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CommitFailure {
+    Temporary,
+    /// The partition has moved, its topic was deleted, or the consumer is closed.
+    PartitionGone,
+    Permanent,
+}
+
+impl CommitFailure {
+    fn of(error: &Error) -> Self {
+        match (error.kind(), error.code()) {
+            (ErrorKind::UnknownTopic | ErrorKind::Closed, _) | (ErrorKind::CommitFailed, None) => {
+                Self::PartitionGone
+            }
+            // The member joins again after these, and loses its partitions if it must.
+            (ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed, _)
+            | (_, Some(ErrorCode::GROUP_ID_NOT_FOUND)) => Self::Temporary,
+            _ if error.is_retriable() => Self::Temporary,
+            _ => Self::Permanent,
+        }
+    }
 }
 
 /// Decides which record runs, what is committed, and when a partition is given up.
@@ -150,7 +177,7 @@ impl Scheduler {
             partitions: Slots::new(),
             queues: JobQueues::default(),
             tasks: RunningTasks { slots: Slots::new(), handlers: 0, first_timeout_at: Instant::FAR_FUTURE },
-            commits: CommitSchedule { is_in_flight: false, due_at, not_before: Instant::ORIGIN },
+            commits: CommitSchedule { is_in_flight: false, due_at },
             actions: VecDeque::new(),
             ending: None,
             last_number: 0,
@@ -282,7 +309,12 @@ impl Scheduler {
             self.tasks.handlers += usize::from(is_handler);
             self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(timeout_at);
             return Some((
-                TaskId(self.tasks.slots.insert(RunningTask { job: id, is_handler, timeout_at })),
+                TaskId(self.tasks.slots.insert(RunningTask {
+                    job: id,
+                    is_handler,
+                    timeout_at,
+                    has_had_grace: false,
+                })),
                 task,
             ));
         }
@@ -397,13 +429,16 @@ impl Scheduler {
         if now >= self.commit_at() {
             self.commits.is_in_flight = true;
             self.commits.due_at = self.rules.next_commit_at(now);
-            for (_, work) in self.partitions.iter_mut() {
-                if let WorkPhase::Committing { is_sent, .. } = &mut work.phase {
-                    *is_sent = true;
-                }
-            }
             self.actions.push_back(Action::Commit);
         }
+    }
+
+    /// Returns the handlers whose time is over. The caller polls them once more before [`advance`](Self::advance): their results may be there.
+    pub(super) fn overdue_tasks(&mut self, now: Instant) -> Vec<TaskId> {
+        let count = if now < self.tasks.first_timeout_at { 0 } else { self.tasks.slots.capacity() };
+        let is_overdue =
+            |index: &usize| self.tasks.slots.get_mut(*index).is_some_and(|task| now >= task.timeout_at);
+        (0..count).filter(is_overdue).map(TaskId).collect()
     }
 
     fn time_out_handlers(&mut self, now: Instant) {
@@ -411,30 +446,32 @@ impl Scheduler {
             return;
         };
         self.tasks.first_timeout_at = Instant::FAR_FUTURE;
-        for task in (0..self.tasks.slots.capacity()).map(TaskId) {
-            let Some(&mut RunningTask { timeout_at, .. }) = self.tasks.slots.get_mut(task.0) else {
-                continue;
-            };
-            if now < timeout_at {
-                self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(timeout_at);
+        for id in (0..self.tasks.slots.capacity()).map(TaskId) {
+            let Some(task) = self.tasks.slots.get_mut(id.0) else { continue };
+            if now > task.timeout_at + TIMEOUT_GRACE && !std::mem::replace(&mut task.has_had_grace, true) {
+                task.timeout_at = now + TIMEOUT_GRACE;
+            }
+            if now < task.timeout_at {
+                self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(task.timeout_at);
                 continue;
             }
-            self.actions.push_back(Action::Cancel(task));
+            self.actions.push_back(Action::Cancel(id));
             let error = HandlerError::retriable(format!("the handler has timed out after {timeout:?}"));
-            self.complete_task(task, TaskOutcome::Handled(Err(error)), now);
+            self.complete_task(id, TaskOutcome::Handled(Err(error)), now);
         }
     }
 
     /// Lets polled records wait for their handlers while the partition is below its bound.
     fn admit(&mut self, reader: ReaderId, now: Instant) {
         let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
+        work.copy_old_records(now);
         while work.window.has_polled()
             && work.has_room(self.rules.waiting_limit)
             && work.phase == WorkPhase::Reading
         {
             self.last_number += 1;
             let number = self.last_number;
-            match work.admit(number, now) {
+            match work.admit(number, self.rules.waiting_limit, now) {
                 Ok(Some(place)) => self.queues.fresh.push_back(JobId { number, reader, place }),
                 Ok(None) => {}
                 Err(error) => return self.fail_reader(reader, error, now),
@@ -462,9 +499,10 @@ impl Scheduler {
                     let offset = work.window.oldest().map(|job| job.record.offset);
                     tracing::warn!(%partition, offset, "a record is not finished in time: it comes again, with all later ones");
                 }
-                work.phase =
-                    WorkPhase::Committing { is_sent: false, deadline: now + self.rules.commit_timeout };
+                let deadline = now + self.rules.commit_timeout;
+                work.phase = WorkPhase::Committing { send_at: Instant::FAR_FUTURE, deadline };
                 self.cancel_work(reader);
+                self.actions.push_back(Action::CommitLast(reader));
             }
             WorkPhase::Committing { deadline, .. } if now >= deadline => {
                 work.phase = WorkPhase::Done;
@@ -479,6 +517,10 @@ impl Scheduler {
                     self.stop(Err(error), now);
                 }
             }
+            WorkPhase::Committing { send_at, deadline } if now >= send_at => {
+                work.phase = WorkPhase::Committing { send_at: Instant::FAR_FUTURE, deadline };
+                self.actions.push_back(Action::CommitLast(reader));
+            }
             _ => {}
         }
         if self.work(reader).is_some_and(|work| work.phase == WorkPhase::Done && work.is_revoked) {
@@ -488,37 +530,33 @@ impl Scheduler {
     }
 
     fn commit_at(&self) -> Instant {
-        let CommitSchedule { is_in_flight, due_at, not_before } = self.commits;
-        let mut phases = self.partitions.iter().map(|(_, work)| work.phase);
-        if is_in_flight || self.partitions.iter().all(|(_, work)| work.phase == WorkPhase::Done) {
-            Instant::FAR_FUTURE
-        } else if phases.any(|phase| matches!(phase, WorkPhase::Committing { .. })) {
-            not_before
-        } else {
-            due_at.max(not_before)
-        }
+        let is_possible = !self.commits.is_in_flight
+            && self.partitions.iter().any(|(_, work)| work.phase == WorkPhase::Reading);
+        if is_possible { self.commits.due_at } else { Instant::FAR_FUTURE }
     }
 
     pub(super) fn complete_commit(&mut self, result: Result<()>, now: Instant) {
         self.commits.is_in_flight = false;
-        let mut must_repeat = false;
-        if let Err(error) = result {
-            // The member joins again if the coordinator has lost its group.
-            let is_of_rebalance =
-                matches!(error.kind(), ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed)
-                    || error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
-            // Without a code, the partition has moved or its topic was deleted. No later commit can cover its records.
-            must_repeat = error.is_retriable() || is_of_rebalance && error.code().is_some();
-            self.commits.not_before = now + COMMIT_BACKOFF;
-            if !must_repeat && !is_of_rebalance && error.kind() != ErrorKind::Closed {
-                self.stop(Err(error), now);
-            }
+        if let Err(error) = result
+            && CommitFailure::of(&error) == CommitFailure::Permanent
+        {
+            self.stop(Err(error), now);
         }
-        for (_, work) in self.partitions.iter_mut() {
-            if let WorkPhase::Committing { is_sent: true, deadline } = work.phase {
-                let again = WorkPhase::Committing { is_sent: false, deadline };
-                work.phase = if must_repeat { again } else { WorkPhase::Done };
+    }
+
+    pub(super) fn complete_last_commit(&mut self, reader: ReaderId, result: Result<()>, now: Instant) {
+        let Some(work) = self.work(reader) else { return };
+        let WorkPhase::Committing { deadline, .. } = work.phase else { return };
+        work.phase = WorkPhase::Done;
+        let Err(error) = result else { return };
+        match CommitFailure::of(&error) {
+            CommitFailure::Temporary => {
+                work.phase = WorkPhase::Committing { send_at: now + COMMIT_BACKOFF, deadline }
             }
+            CommitFailure::PartitionGone => {
+                tracing::warn!(%error, "the last commit of a partition has failed")
+            }
+            CommitFailure::Permanent => self.stop(Err(error), now),
         }
     }
 
@@ -529,7 +567,8 @@ impl Scheduler {
     /// Returns when [`advance`](Self::advance) must be called at the latest.
     pub(super) fn next_timeout(&self) -> Instant {
         let deadlines = self.partitions.iter().filter_map(|(_, work)| match work.phase {
-            WorkPhase::Draining { deadline, .. } | WorkPhase::Committing { deadline, .. } => Some(deadline),
+            WorkPhase::Draining { deadline, .. } => Some(deadline),
+            WorkPhase::Committing { send_at, deadline } => Some(send_at.min(deadline)),
             WorkPhase::Reading | WorkPhase::Done => None,
         });
         let retry_at = self.queues.delayed.peek().map(|Reverse((at, _))| *at);

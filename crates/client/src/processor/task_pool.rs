@@ -47,10 +47,6 @@ impl<T> Slots<T> {
     pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
         self.values.iter().flatten()
     }
-
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.values.iter_mut().flatten()
-    }
 }
 
 #[derive(Debug, Default)]

@@ -16,6 +16,7 @@ use crate::error::{Error, ErrorCode, ErrorKind, Result};
 const PAUSE: Duration = Duration::from_secs(1);
 const DRAIN: Duration = Duration::from_secs(10);
 const COMMIT: Duration = Duration::from_secs(3);
+const LIMIT: WaitingLimit = WaitingLimit { records: 100, records_per_key: 4, bytes: 1_000 };
 
 fn rules() -> Rules {
     Rules {
@@ -23,7 +24,7 @@ fn rules() -> Rules {
         concurrency: 10,
         retry: Backoff::exponential(PAUSE).max_pause(PAUSE).attempts(2),
         handler_timeout: None,
-        waiting_limit: WaitingLimit { records: 100, bytes: 1_000 },
+        waiting_limit: LIMIT,
         dead_letter_topic: None,
         drain_timeout: DRAIN,
         commit_timeout: COMMIT,
@@ -49,7 +50,7 @@ struct Play {
     /// The tasks in work, and whether each writes a dead letter.
     tasks: BTreeMap<i64, (TaskId, bool)>,
     stored: Option<i64>,
-    /// The stored offset at the last commit that has no result yet.
+    /// The stored offset in the partition's last commit, until that has a result.
     committing: Option<Option<i64>>,
     is_released: bool,
 }
@@ -63,7 +64,6 @@ impl Play {
             Self { scheduler, reader, now, tasks, stored: None, committing: None, is_released: false };
         play.turn();
         play.poll(0, keys);
-        assert_eq!(play.complete_commit(Ok(())), None, "the start is committed");
         play
     }
 
@@ -72,8 +72,10 @@ impl Play {
         assert!(self.scheduler.wants_records(self.reader));
         let records = (from..).zip(keys.bytes()).filter(|(_, key)| *key != b'.');
         let batches = records.flat_map(|(offset, key)| batch(offset, (key != b'_').then_some(&[key])));
-        let records =
-            ConsumerRecords::for_test(from..from + i64::try_from(keys.len()).unwrap(), batches.collect());
+        let records = ConsumerRecords::for_test(
+            from..from + i64::try_from(keys.len()).unwrap(),
+            Vec::from_iter(batches),
+        );
         self.scheduler.add_records(self.reader, records, self.now);
         self.turn();
     }
@@ -86,7 +88,8 @@ impl Play {
                     Action::Poll(_) => {}
                     Action::Cancel(task) => self.tasks.retain(|_, (running, _)| *running != task),
                     Action::Store(_, position) => self.stored = Some(position.offset),
-                    Action::Commit => self.committing = Some(self.stored),
+                    Action::Commit => self.scheduler.complete_commit(Ok(()), self.now),
+                    Action::CommitLast(_) => self.committing = Some(self.stored),
                     Action::Release(_) => self.is_released = true,
                 }
             }
@@ -134,7 +137,7 @@ impl Play {
     /// Returns the offset of the commit.
     fn complete_commit(&mut self, result: Result<()>) -> Option<i64> {
         let offset = self.committing.take().expect("a commit is in flight");
-        self.scheduler.complete_commit(result, self.now);
+        self.scheduler.complete_last_commit(self.reader, result, self.now);
         self.turn();
         offset
     }
@@ -207,8 +210,7 @@ fn processor_02_retry_holds_its_key_but_no_handler() {
 
 #[test]
 fn processor_03_partition_pauses_at_each_bound() {
-    for waiting_limit in [WaitingLimit { records: 3, bytes: 1_000 }, WaitingLimit { records: 100, bytes: 30 }]
-    {
+    for waiting_limit in [WaitingLimit { records: 3, ..LIMIT }, WaitingLimit { bytes: 30, ..LIMIT }] {
         let mut play = Play::new(Rules { waiting_limit, ..rules() }, "abcde");
         let other = play.scheduler.add_reader(TopicPartition::new("t", 1));
         play.turn();
@@ -218,6 +220,44 @@ fn processor_03_partition_pauses_at_each_bound() {
         play.succeed(&[0]);
         assert_eq!(play.running(), [1, 2, 3]);
     }
+}
+
+#[test]
+fn processor_03_hot_key_keeps_the_drain_short() {
+    let mut play = Play::new(rules(), "abacadaeafag");
+    assert_eq!(play.running(), [0, 1, 3, 5], "offset 6 is the fourth record of its key");
+    play.succeed(&[0]);
+    assert_eq!(play.running(), [1, 2, 3, 5, 7]);
+}
+
+#[test]
+fn processor_03_waiting_record_does_not_keep_its_response() {
+    let mut play = Play::new(rules(), "a");
+    let response = bytes::Bytes::from(batch(1, Some(b"a")));
+    play.scheduler.add_records(play.reader, ConsumerRecords::for_test(1..2, response.clone()), play.now);
+    play.turn();
+    assert!(!response.is_unique());
+    play.now += PAUSE;
+    play.turn();
+    assert!(response.is_unique());
+}
+
+#[test]
+fn processor_04_deleted_topic_is_released_at_once() {
+    let mut play = Play::new(rules(), "");
+    play.revoke();
+    play.complete_commit(Err(Error::from_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)));
+    assert!(play.is_released);
+}
+
+#[test]
+fn processor_06_handler_gets_a_moment_after_the_thread_was_held_up() {
+    let mut play = Play::new(Rules { handler_timeout: Some(PAUSE), ..rules() }, "ab");
+    play.now += PAUSE * 2;
+    assert_eq!(play.scheduler.overdue_tasks(play.now).len(), 2);
+    play.turn();
+    play.succeed(&[0]);
+    assert_eq!((play.wait(), play.running(), play.stored), (Duration::from_millis(10), vec![], Some(1)));
 }
 
 #[test]

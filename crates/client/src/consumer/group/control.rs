@@ -107,7 +107,7 @@ impl GroupControl {
         async move { control.unless_refused(pending?).await? }
     }
 
-    pub(super) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
+    pub(crate) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
         self.commit_scope(CommitScope::Partition(partition.clone())).await
     }
 

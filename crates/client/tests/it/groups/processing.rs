@@ -73,6 +73,33 @@ async fn processor_01_last_commit_passes_the_markers_of_transactions() -> TestRe
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn processor_02_handler_that_never_rests_holds_up_no_other() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..20).await?;
+    let (finished, processor) = (Semaphore::new(0), subscribed(member(&broker))?.process(Order::Unordered));
+    let run = processor.concurrency(2).drain_timeout(Duration::ZERO).run_until(
+        finished.acquire_many(19),
+        async |record| {
+            tokio::task::coop::consume_budget().await;
+            while std::hint::black_box(record.offset) == 0 {
+                // It uses all of the task's budget, and more than its share of a turn.
+                let slice_end = std::time::Instant::now() + Duration::from_micros(60);
+                while std::time::Instant::now() < slice_end {
+                    std::hint::spin_loop();
+                }
+                tokio::task::coop::consume_budget().await;
+            }
+            finished.add_permits(1);
+            Ok(())
+        },
+    );
+    timeout(LIMIT, run).await??;
+    assert_eq!(finished.available_permits(), 19);
+    broker.shutdown().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn processor_03_full_partition_stops_no_other() -> TestResult {
     let (broker, _dir) = broker(2).await?;
     produce(&broker, 2, 0..200).await?;
