@@ -32,6 +32,8 @@ pub enum ErrorKind {
     InvalidTxnState,
     /// Bad request: a marker of a former transaction coordinator. TRANSACTION_COORDINATOR_FENCED.
     CoordinatorFenced,
+    /// A batch must be verified again. NOT_ENOUGH_REPLICAS, which all producers retry.
+    StaleVerification,
     /// An offset outside the log. OFFSET_OUT_OF_RANGE.
     OffsetOutOfRange,
     /// An invalid setting. INVALID_CONFIG.
@@ -111,6 +113,12 @@ pub enum StorageError {
         producer_id: i64,
         /// What is wrong.
         reason: &'static str,
+    },
+    /// The log has lost the knowledge of a marker that was written while a batch was verified.
+    #[error("producer {producer_id}: its transaction may have ended while the batch was verified")]
+    StaleVerification {
+        /// The producer id.
+        producer_id: i64,
     },
     /// A marker of a former transaction coordinator.
     #[error("coordinator epoch {coordinator_epoch} is older than the current epoch {current_epoch}")]
@@ -192,6 +200,7 @@ impl StorageError {
             Self::InvalidProducerEpoch { .. } => ErrorKind::InvalidProducerEpoch,
             Self::InvalidTxnState { .. } => ErrorKind::InvalidTxnState,
             Self::CoordinatorFenced { .. } => ErrorKind::CoordinatorFenced,
+            Self::StaleVerification { .. } => ErrorKind::StaleVerification,
             Self::OffsetOutOfRange { .. } => ErrorKind::OffsetOutOfRange,
             Self::InvalidConfig { .. } => ErrorKind::InvalidConfig,
             Self::InvalidState(_) | Self::UnexpectedAppendOffset { .. } => ErrorKind::InvalidState,

@@ -123,6 +123,8 @@ pub struct ProducerStateManager {
     pub(crate) open_transactions: SortedSet<i64>,
     /// The lowest sequence number that an unknown producer has sent, by producer id and epoch (Kafka: `VerificationStateEntry`).
     first_sequences: SortedMap<(i64, i16), i32>,
+    /// The offset of the latest marker whose producer has expired.
+    pub(crate) last_forgotten_marker: Option<i64>,
 }
 
 impl ProducerStateManager {
@@ -273,9 +275,13 @@ impl ProducerStateManager {
     /// on.
     pub(crate) fn remove_expired(&mut self, now_ms: i64, expiration_ms: i64, active_from: i64) {
         self.producers.retain(|_, entry| {
-            entry.current_txn_first_offset.is_some()
+            let is_kept = entry.current_txn_first_offset.is_some()
                 || now_ms.saturating_sub(entry.last_timestamp) < expiration_ms
-                || entry.batches.back().is_some_and(|batch| batch.last_offset >= active_from)
+                || entry.batches.back().is_some_and(|batch| batch.last_offset >= active_from);
+            if !is_kept {
+                self.last_forgotten_marker = self.last_forgotten_marker.max(entry.last_marker_offset);
+            }
+            is_kept
         });
     }
 

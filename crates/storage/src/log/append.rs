@@ -353,6 +353,13 @@ impl Log {
         check: Option<TransactionCheck>,
     ) -> Result<()> {
         let BatchHeader { producer_id, producer_epoch, attributes, .. } = *batch.header();
+        if let Some(TransactionCheck::NoMarkerSince(guard) | TransactionCheck::KnowsMarkersSince(guard)) =
+            check
+            && (self.producer_state.last_forgotten_marker >= Some(guard.log_end_offset)
+                || guard.truncations != self.truncations)
+        {
+            return Err(StorageError::StaleVerification { producer_id });
+        }
         let Some(entry) = self.producer_state.last_entry(producer_id) else { return Ok(()) };
         let (current_epoch, is_open) = (entry.producer_epoch, entry.current_txn_first_offset.is_some());
         let must_bump = is_open && check == Some(TransactionCheck::MarkerBumpsEpoch);
@@ -372,8 +379,7 @@ impl Log {
             return invalid("the batch is not transactional, but a transaction is open");
         }
         if let Some(TransactionCheck::NoMarkerSince(guard)) = check
-            && (entry.last_marker_offset >= Some(guard.log_end_offset)
-                || guard.truncations != self.truncations)
+            && entry.last_marker_offset >= Some(guard.log_end_offset)
         {
             return invalid("the transaction ended while the batch was verified");
         }

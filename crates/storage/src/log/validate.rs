@@ -241,6 +241,8 @@ pub struct VerificationGuard {
 pub enum TransactionCheck {
     /// The log has no marker of the producer that is newer than the guard. The batch would begin a transaction that never ends.
     NoMarkerSince(VerificationGuard),
+    /// The log still knows the epoch of each marker that is newer than the guard (transaction version 2).
+    KnowsMarkersSince(VerificationGuard),
     /// The marker has a higher epoch than the transaction that it ends (transaction version 2). Otherwise it is a late copy.
     MarkerBumpsEpoch,
 }

@@ -103,7 +103,23 @@ fn transactions_40_truncation_voids_a_verification() {
     for end in [4, 3] {
         let check = Some(TransactionCheck::NoMarkerSince(log.begin_verification(0, 0, 1)));
         log.truncate_to(end, NOW).unwrap();
-        assert_eq!(try_append(&mut log, data(0, 0, 1), check), Err(ErrorKind::InvalidTxnState));
+        assert_eq!(try_append(&mut log, data(0, 0, 1), check), Err(ErrorKind::StaleVerification));
+    }
+}
+
+#[test]
+fn transactions_40_expired_marker_voids_a_verification() {
+    for check in [TransactionCheck::NoMarkerSince, TransactionCheck::KnowsMarkersSince] {
+        let mut log = log_of(&disk(), "b");
+        let guard = log.begin_verification(0, 0, 0);
+        try_append(&mut log, marker(0, 1, false, 1), None).unwrap();
+        log.remove_expired_producers(NOW + 2 * DAY);
+        assert_eq!(
+            try_append(&mut log, data(0, 0, 0), Some(check(guard))),
+            Err(ErrorKind::StaleVerification)
+        );
+        let guard = log.begin_verification(0, 1, 0);
+        assert_eq!(try_append(&mut log, data(0, 1, 0), Some(check(guard))), Ok(()));
     }
 }
 

@@ -60,8 +60,11 @@ impl Verification<'_> {
                 }
                 // With version 2, the previous transaction's marker may arrive during the verification. That is safe: after the
                 // marker of the batch's own transaction, the log refuses the batch for its epoch.
-                let allows_marker = is_v2 && guard.needs_coordinator;
-                (!allows_marker).then_some(TransactionCheck::NoMarkerSince(guard))
+                Some(if is_v2 && guard.needs_coordinator {
+                    TransactionCheck::KnowsMarkersSince(guard)
+                } else {
+                    TransactionCheck::NoMarkerSince(guard)
+                })
             });
             verified.insert(partition.name().clone(), check);
         }

@@ -599,6 +599,7 @@ pub(crate) fn error_code(error: &StorageError) -> ErrorCode {
         ErrorKind::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
         ErrorKind::InvalidTxnState => ErrorCode::INVALID_TXN_STATE,
         ErrorKind::CoordinatorFenced => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
+        ErrorKind::StaleVerification => ErrorCode::NOT_ENOUGH_REPLICAS,
         ErrorKind::OffsetOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
         ErrorKind::InvalidConfig => ErrorCode::INVALID_CONFIG,
         ErrorKind::InvalidState => ErrorCode::UNKNOWN_SERVER_ERROR,
