@@ -110,7 +110,8 @@ impl Partition {
     pub(super) fn update_roles(&self, state: &cluster_state::PartitionRegistration, now: Duration) {
         let log = self.log.log().lock();
         let mut own = self.state.lock();
-        let led = own.role() == Role::Leader;
+        // Another broker may have led in an epoch that this one has missed.
+        let led = own.role() == Role::Leader && own.roles().leader_epoch >= state.leader_epoch - 1;
         let Some(changes) = own.update_roles(roles(state), log.log_end_offset(), now) else { return };
         self.publish(&own, &changes);
         let role = own.role();

@@ -208,6 +208,8 @@ fn append_decided_before_a_leader_change_is_rejected() {
     leads(4, OWN);
     assert_eq!(append(Some(1)), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     assert_eq!((append(Some(4)), append(None)), (Ok(4), Ok(4)));
+    leads(6, OWN);
+    assert_eq!(append(Some(4)), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER), "another broker may have led");
 }
 
 #[test]
