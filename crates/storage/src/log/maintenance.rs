@@ -127,7 +127,9 @@ impl Log {
         for snapshot in self.snapshot_offsets()? {
             remove_snapshot(&*self.fs, &self.dir, snapshot)?;
         }
-        self.complete_truncation(offset)
+        self.complete_truncation(offset)?;
+        // An empty log that starts here counts as in sync. Without its directory, it would start at 0 again.
+        self.sync_names()
     }
 
     fn complete_truncation(&mut self, end: i64) -> Result<()> {

@@ -56,6 +56,7 @@ impl Log {
         let opened = open_segments(&fs, &dir, files.segments.clone(), &options, &mut leader_epochs, now_ms)?;
         let mut damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
+        let lost_segment = files.first_lost_segment(&opened.segments);
         let found = ClosedLog::of(&opened.segments);
         if options.closed.is_some_and(|closed| found.aborted_transactions < closed.aborted_transactions) {
             tracing::warn!(dir = %dir.display(), "rebuilding the transaction indexes: entries are missing since the shutdown");
@@ -68,7 +69,7 @@ impl Log {
         active.activate()?;
         let log_end_offset = active.next_offset();
         let expected_start = files.start_marker.map(|marker| marker.max(options.log_start_offset));
-        let first_gap = expected_start.filter(|start| *start < first).or(opened.first_gap);
+        let first_gap = expected_start.filter(|start| *start < first).or(opened.first_gap).or(lost_segment);
         let integrity = check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
         let recovery_point = if options.clean_shutdown { log_end_offset } else { options.recovery_point };
         let mut log = Self {
@@ -338,6 +339,13 @@ struct LogFiles {
 }
 
 impl LogFiles {
+    /// The first gap that has an index, but no segment. The indexes of a segment are deleted first, so that is no compaction.
+    fn first_lost_segment(&self, segments: &[Arc<LogSegment>]) -> Option<i64> {
+        let mut gaps = segments.windows(2).map(|pair| pair[0].next_offset()..pair[1].base_offset());
+        let orphans: Vec<_> = self.offset_indexes.difference(&self.segments).collect();
+        gaps.find(|gap| orphans.iter().any(|base| gap.contains(base))).map(|gap| gap.start)
+    }
+
     /// Creates the directory if it does not exist, completes interrupted compactions, and deletes temporary files.
     fn prepare(fs: &SharedFileSystem, dir: &Path) -> Result<Self> {
         let mut entries = match fs.list(dir) {

@@ -102,6 +102,28 @@ fn elections_70_log_without_its_first_segment_is_damaged() {
 }
 
 #[test]
+fn elections_70_compacted_log_without_a_later_segment_is_damaged() {
+    let fs = disk();
+    let mut log = open(&fs, options(small_segments(200)));
+    fill(&mut log, 6);
+    log.flush(i64::MAX).unwrap();
+    let (from_offset, recovery_point) = (log.segment_base_offsets()[1], log.log_end_offset());
+    drop(log);
+    fs.remove_file(&log_file(from_offset, "log")).unwrap();
+    let mut options = options(compacted());
+    options.recovery_point = recovery_point;
+    assert_eq!(open(&fs, options).integrity(), LogIntegrity::Damaged { from_offset });
+}
+
+#[test]
+fn log_31_start_of_an_empty_log_survives_a_power_cut() {
+    let (faulty, fs) = faulty();
+    open(&fs, every_batch(LogConfig::default())).truncate_fully_and_start_at(7, NOW).unwrap();
+    faulty.restart(CrashPlan::DropUnsynced).unwrap();
+    assert_eq!(open(&fs, every_batch(LogConfig::default())).log_end_offset(), 7);
+}
+
+#[test]
 fn elections_70_power_cut_during_a_deletion_is_no_damage() {
     type Deletion = fn(&mut Log) -> Result<(), StorageError>;
     let deletions: [Deletion; 2] = [
