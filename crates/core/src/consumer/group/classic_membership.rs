@@ -366,8 +366,11 @@ impl ClassicMembership {
             return turn.client.retry(completion, code, turn.now);
         }
         let is_current = self.heartbeats.end().as_ref() == Some(&turn.state.group.member);
+        // After JoinGroup, the member has the latest generation. A new coordinator that refuses it may use that number again.
+        let has_joined = matches!(self.phase, ClassicPhase::Leading(_) | ClassicPhase::Syncing(_));
         let is_expected = turn.state.group.is_joining
-            && [ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::ILLEGAL_GENERATION].contains(&code);
+            && (code == ErrorCode::REBALANCE_IN_PROGRESS
+                || code == ErrorCode::ILLEGAL_GENERATION && !has_joined);
         if !code.is_ok() && is_current && !is_expected {
             self.handle_refusal(code, turn);
         }

@@ -233,6 +233,19 @@ fn consumer_75_member_that_missed_a_generation_has_lost() {
     assert_eq!(lost, &[partition(0), partition(1)]);
 }
 
+#[test]
+fn consumer_75_generation_that_is_refused_before_the_assignment_is_lost() {
+    let settings = [COOPERATIVE, ("max.poll.interval.ms", "60000")];
+    let mut world = World::of_one(2, &settings);
+    world.group().loses_next_sync_of = Some(0);
+    world.add(&settings);
+    world.run(secs(10));
+    assert_eq!((world.group().loses_next_sync_of, world.members[0].lost()), (None, 0));
+    world.refuse(ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION, 2);
+    world.run(secs(10));
+    assert_eq!(world.members[0].lost(), 1);
+}
+
 /// The leader has withheld a partition, and the successor has nothing to revoke.
 #[test]
 fn consumer_97_successor_completes_a_cooperative_rebalance() {

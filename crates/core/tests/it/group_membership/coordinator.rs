@@ -117,6 +117,8 @@ pub struct FakeGroup {
     pub due: Vec<(DelayedRequest, Bytes)>,
     /// The next JoinGroup of the consumer with this number never arrives.
     pub loses_next_join_of: Option<usize>,
+    /// Nor does its next SyncGroup.
+    pub loses_next_sync_of: Option<usize>,
     members_ever: u32,
     /// Members that got an id but have not joined with it yet.
     pending: BTreeSet<String>,
@@ -154,6 +156,7 @@ impl FakeGroup {
             heartbeat_interval_ms: 1_000,
             due: Vec::new(),
             loses_next_join_of: None,
+            loses_next_sync_of: None,
             members_ever: 0,
             pending: BTreeSet::new(),
             assigned_members: BTreeMap::new(),
@@ -171,6 +174,9 @@ impl FakeGroup {
         match request.api {
             ApiKey::FindCoordinator => self.find(request, refusal.unwrap_or_default()),
             ApiKey::JoinGroup if self.loses_next_join_of.take_if(|of| *of == client).is_some() => {
+                Reply::Nothing
+            }
+            ApiKey::SyncGroup if self.loses_next_sync_of.take_if(|of| *of == client).is_some() => {
                 Reply::Nothing
             }
             ApiKey::JoinGroup => self.join(delayed, refusal),
