@@ -39,6 +39,9 @@ const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long TCP may still deliver a heartbeat after its connection was closed.
 const LATE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(180);
 
+/// How often a heartbeat has all fields. A coordinator that has lost its log may have another assignment for the member's epoch.
+const FULL_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
+
 /// After this many heartbeats that were denied because of a topic, the membership ends with that error.
 const DENIED_HEARTBEATS_MAX: u32 = 6;
 
@@ -70,6 +73,7 @@ pub(super) struct ConsumerMembership {
     /// Until this time, heartbeats have all fields.
     /// One that was given up may still arrive, and get the only response with a new assignment.
     sends_all_until: Instant,
+    sent_all_at: Instant,
 }
 
 impl ConsumerMembership {
@@ -83,6 +87,7 @@ impl ConsumerMembership {
             heartbeat: None,
             heartbeat_at: Instant::ORIGIN,
             sends_all_until: Instant::ORIGIN,
+            sent_all_at: Instant::ORIGIN,
         }
     }
 
@@ -134,10 +139,13 @@ impl ConsumerMembership {
             return due_at;
         }
         let mut request = self.request(turn.state.group.member.generation);
-        if turn.now < self.sends_all_until {
+        if turn.now < self.sends_all_until || turn.now >= self.sent_all_at + FULL_HEARTBEAT_INTERVAL {
             self.unsent = UnsentFields::ALL;
         }
         let unsent = std::mem::take(&mut self.unsent);
+        if unsent == UnsentFields::ALL {
+            self.sent_all_at = turn.now;
+        }
         if unsent.settings {
             request.rack_id = config.rack();
             request.rebalance_timeout_ms = to_millis(config.max_poll_interval);

@@ -30,6 +30,14 @@ fn acknowledged(world: &mut World) -> Vec<Vec<i32>> {
 }
 
 #[test]
+fn consumer_51_one_heartbeat_a_minute_has_all_fields() {
+    let mut world = World::of_one(1, &[ASSIGNED]);
+    world.peer().requests.clear();
+    world.run(secs(130));
+    assert_eq!(acknowledged(&mut world), [[0], [0]]);
+}
+
+#[test]
 fn consumer_51_all_fields_follow_an_error_or_a_timeout() {
     for is_silent in [false, true] {
         let mut world =
