@@ -103,7 +103,10 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                     completion.node.map(|node| node.id).filter(|id| self.is_early && *id < 0);
                 self.confirm_source(turn);
             }
-            code if code.is_retriable() => turn.client.retry(completion, code, turn.now),
+            // Another request can do no harm, and the broker may not fail again.
+            code if code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR => {
+                turn.client.retry(completion, code, turn.now)
+            }
             // The right may be granted later, so only the queued records fail (idempotence_35).
             code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 (turn.state.is_identity_refused, turn.poll_again) = (true, true);

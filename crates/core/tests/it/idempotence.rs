@@ -354,6 +354,15 @@ fn silent_broker_does_not_delay_the_producer_id() {
 }
 
 #[test]
+fn producer_id_is_requested_again_after_an_error_without_a_code() {
+    let mut test = Test::new(config(), 1, &[1]);
+    test.logs.borrow_mut().init_errors.extend([ErrorCode::UNKNOWN_SERVER_ERROR; 3]);
+    let delivery = test.send(0, "a");
+    test.outcome(delivery).expect("written");
+    assert_eq!(test.values(0), ["a"]);
+}
+
+#[test]
 fn idempotence_35_producer_continues_when_it_gets_its_right() {
     let mut test = Test::new(config(), 1, &[1]);
     test.logs.borrow_mut().init_errors.extend([ErrorCode::CLUSTER_AUTHORIZATION_FAILED; 3]);
