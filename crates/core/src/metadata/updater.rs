@@ -133,8 +133,9 @@ impl MetadataUpdater {
     /// Sends the request that is due. Returns whether it was sent.
     fn ask(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) -> bool {
         let mut candidate = self.candidate(network, now);
+        // With a short reconnect.backoff.ms, there is always a node to try again.
         let is_hopeless = candidate
-            .is_none_or(|found| found.readiness == NodeReadiness::Connecting && network.have_all_failed(now));
+            .is_none_or(|found| found.readiness != NodeReadiness::Ready && network.have_all_failed(now));
         if is_hopeless && self.bootstrap_again(metadata, network, now) {
             candidate = self.candidate(network, now);
         }

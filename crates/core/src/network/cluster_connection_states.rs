@@ -139,7 +139,7 @@ pub(super) struct NodeConnection {
     /// The address of the last established connection that was lost. It is tried last.
     skip: Option<SocketAddr>,
     /// The number of consecutive attempts that did not become `Ready`.
-    failed_attempts: u32,
+    pub(super) failed_attempts: u32,
     /// The number of consecutive attempts whose socket did not connect.
     failed_connects: u32,
 }
@@ -472,6 +472,8 @@ impl NodeConnection {
         self.state = ConnectionState::Disconnected;
         self.setup_deadline = Instant::FAR_FUTURE;
         self.retry_at = now;
+        // The broker mutes only the old connection. If the quota is still exceeded, its next response says so.
+        self.throttled_until = self.throttled_until.min(now);
         if wanted {
             self.retry_at = now + backoffs.reconnect.after(self.failed_attempts, rng);
             self.failed_attempts = self.failed_attempts.saturating_add(1);

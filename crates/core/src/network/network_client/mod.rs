@@ -111,6 +111,7 @@ pub struct NetworkClient {
     address_family: &'static str,
     /// Whether to check that each connection leads to the broker in the metadata.
     checks_identity: bool,
+    awaits_removed_brokers: bool,
     /// `None` to disable suspicions.
     suspicion_floor: Option<Duration>,
     /// How often the set of suspected nodes has changed.
@@ -179,6 +180,7 @@ impl NetworkClient {
             max_response_size: config.max_response_size,
             address_family: config.address_family,
             checks_identity: config.checks_identity(),
+            awaits_removed_brokers: config.awaits_removed_brokers,
             suspicion_floor: Some(config.suspicion_floor).filter(|floor| !floor.is_zero()),
             suspicion_changes: 0,
             backoffs: Backoffs::new(config),
@@ -218,6 +220,12 @@ impl NetworkClient {
                 Some(_) => self.forget(id, "the address in the metadata has changed", now),
                 None if id.id < 0 && state.state == ConnectionState::Ready => state.retiring = true,
                 None if unlisted.contains(&id.id) && !cluster.is_bootstrap() => {}
+                None if self.awaits_removed_brokers
+                    && state.state == ConnectionState::Ready
+                    && state.in_flight() > 0 =>
+                {
+                    state.retiring = true;
+                }
                 None => self.forget(id, "the node is no longer in the metadata", now),
             }
         }

@@ -9,6 +9,9 @@ use crate::network::Lane;
 use crate::network::cluster_connection_states::NodeConnection;
 use crate::time::Instant;
 
+/// After this many failures in a row, another attempt to connect does not delay a rebootstrap.
+const PROMISING_ATTEMPTS_MAX: u32 = 4;
+
 /// If no broker is connected, the client connects to the next one in parallel after this time. The time doubles for each further one. 5 ms
 /// are longer than a handshake within a data centre, and too short to notice if the first broker is dead (unhealthy_39). With slower
 /// networks the client opens some connections that it does not need.
@@ -139,6 +142,7 @@ impl NetworkClient {
     pub(crate) fn have_all_failed(&self, now: Instant) -> bool {
         self.nodes.mains().all(|(_, state)| {
             let is_promising = state.state != ConnectionState::Disconnected
+                && state.failed_attempts < PROMISING_ATTEMPTS_MAX
                 && (state.state != ConnectionState::Connecting
                     || now < state.connecting_since + CONNECT_PATIENCE);
             state.outage.recent_failure.is_some() && !is_promising

@@ -77,6 +77,49 @@ fn metadata_60_records_are_queued_while_all_brokers_are_down() {
 }
 
 #[test]
+fn metadata_60_rebootstrap_needs_no_backoff() {
+    let mut config = config();
+    config.client.reconnect_backoff = ms(0);
+    let mut test = Test::warm(config, 2, &[1, 2]);
+    set_reach(&mut test, &[1, 2], Reach::Refuses);
+    test.harness.advance(secs(5));
+    assert!(test.shared.metadata().view().cluster.is_bootstrap());
+}
+
+#[test]
+fn connections_18_throttle_time_ends_with_the_connection() {
+    let mut test = Test::warm(config(), 1, &[1]);
+    test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
+        request
+            .respond(&MetadataResponse { throttle_time_ms: 600_000, ..cluster.metadata(&request.decode()) })
+    });
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(secs(1));
+    let delivery = test.send(0, "a");
+    test.harness.advance(secs(10));
+    assert!(test.values(0).is_empty());
+    test.harness.peer.script(ApiKey::Metadata, |_, _| Reply::AsUsual);
+    test.harness.disconnect(1, "connection reset by peer");
+    test.outcome(delivery).expect("the new connection is not throttled");
+}
+
+#[test]
+fn connections_17_record_without_retries_waits_for_a_removed_broker() {
+    let mut config = config();
+    config.retries = 0;
+    config.adapt_defaults(|_| false);
+    let mut test = Test::warm(config, 2, &[2]);
+    test.harness.peer.broker(2).delay = secs(5);
+    let delivery = test.send(0, "a");
+    test.harness.advance(secs(1));
+    test.harness.peer.cluster.brokers.remove(&2);
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(secs(2));
+    assert!(test.shared.metadata().view().cluster.node(2).is_none());
+    test.outcome(delivery).expect("the broker responds");
+}
+
+#[test]
 fn metadata_61_other_cluster_at_one_address_gets_nothing() {
     // The three addresses are three names, or one name.
     for (seed, is_one_name) in (0..4).flat_map(|seed| [(seed, false), (seed, true)]) {
