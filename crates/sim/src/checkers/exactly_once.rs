@@ -4,14 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::markers::{Fate, Written, written};
+use super::markers::{Fate, Written, has_fenced_batch, written};
 use crate::history::{History, ReadPass, SendOutcome, TransactionAttempt};
 use crate::plan::{LEDGER, OUTPUT, TOPIC};
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    // A lost marker, offset or state of a coordinator ends all promises of transactions.
     if history.transactions.attempts.is_empty() && history.transactions.passes.is_empty()
-        || history.has_lost_any()
+        || has_lost_promises(history)
     {
         return Vec::new();
     }
@@ -23,6 +22,15 @@ pub(super) fn check(history: &History) -> Vec<String> {
         violations.extend(unfinished(history));
     }
     violations
+}
+
+/// A lost marker, offset or state of a coordinator ends all promises of transactions. So does a late batch of a fenced producer that
+/// has expired, if nothing verifies it (docs/limits.md).
+fn has_lost_promises(history: &History) -> bool {
+    history.has_lost_any()
+        || (history.transactions.rules.lacks_verification
+            && history.cluster.may_pass(history.cluster.producer_id_expiration)
+            && has_fenced_batch(history))
 }
 
 fn check_attempts(history: &History, output: &[Written]) -> Vec<String> {
@@ -141,7 +149,7 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written]) -> Option<
 /// Returns the work that the programs have not done yet. At the end of a run, each entry is a violation.
 pub(crate) fn unfinished(history: &History) -> Vec<String> {
     let transactions = &history.transactions;
-    if history.has_lost_any() {
+    if has_lost_promises(history) {
         return Vec::new();
     }
     let is_done = |machine: &&u32| {

@@ -10,7 +10,10 @@ pub(crate) const RECOVERY: Duration = Duration::from_secs(12);
 pub(super) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     if history.calm_at.is_none() {
-        violations.push("no calm: long after everything was healed, not every replica is in sync".to_owned());
+        violations.push(
+            "no calm: long after everything was healed, the replicas or the consumers have not settled"
+                .to_owned(),
+        );
     }
     violations
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milena_protocol::Uuid;
+use milena_protocol::records::RecordBatch;
 
 use crate::history::{History, InputId, OutputRecord};
 
@@ -63,6 +64,17 @@ pub(super) fn written(history: &History, topics: &[&'static str]) -> Vec<Written
         }
     }
     all
+}
+
+/// Whether a transactional batch follows a later epoch of its producer.
+pub(super) fn has_fenced_batch(history: &History) -> bool {
+    history.archive.logs.values().any(|log| {
+        let mut epochs = BTreeMap::new();
+        let headers = log.batches.iter().map(RecordBatch::header);
+        headers.filter(|header| header.attributes.is_transactional()).any(|header| {
+            epochs.insert(header.producer_id, header.producer_epoch) > Some(header.producer_epoch)
+        })
+    })
 }
 
 impl Written {

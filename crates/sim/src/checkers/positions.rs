@@ -201,6 +201,10 @@ impl<'a> Track<'a> {
         let Ownership { since, handled, .. } = &self.ownership;
         let mut from = self.evidence.resolve(StartAt::Committed, *since);
         from.extend(handled);
+        // A late OffsetFetch of an earlier assignment looks like a new assignment.
+        if self.cursor == Cursor::Start(StartAt::Committed) {
+            from.extend(self.evidence.resolve(StartAt::Committed, self.cursor_since));
+        }
         if self.evidence.allows(from.clone(), point, *since, self.is_recreated()) {
             return true;
         }

@@ -18,8 +18,8 @@ const LATENESS_MAX: Duration = Duration::from_millis(20);
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
 /// The memory of a producer without its batches and connections: queues, metrics and metadata.
 const CLIENT_MEMORY: usize = 200 << 10;
-/// The receive buffers for one broker.
-const BROKER_MEMORY: usize = 160 << 10;
+/// The receive buffers for one broker: two connections to its advertised address, and two to its bootstrap address.
+const BROKER_MEMORY: usize = 256 << 10;
 /// The memory of a record's `Delivery`, if the record has a batch of its own.
 const DELIVERY_MEMORY: usize = 400;
 /// The tables that the codecs keep for each thread.
@@ -58,7 +58,7 @@ pub(super) struct Conditions<'a> {
     /// Whether no request of Kafka's producer would time out or lose its connection.
     pub(super) is_undisturbed: bool,
     /// Whether no request of Kafka's producer would be so large that it ends its connection.
-    fits_connection: bool,
+    pub(super) fits_connection: bool,
     /// Whether a broker may refuse a batch of Kafka's producer.
     may_be_refused: bool,
     /// Whether a leader may have lacked the producer's sequence numbers.
@@ -327,6 +327,8 @@ fn check_progress(conditions: &Conditions<'_>, history: &History) -> Vec<(&'stat
     if promises.recovery_time.is_some()
         && promises.time_to_deliver >= Duration::from_secs(1)
         && conditions.fits_connection
+        // As with Kafka's producer, records for a partition that the new topic lacks hold their memory until they expire.
+        && (history.deleted.is_empty() || promises.time_to_deliver <= Duration::from_secs(120))
         && !machine.has_recovered
     {
         violations.push(("silent", "it does not reach all partitions though all is well".to_owned()));

@@ -32,7 +32,9 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
     let is_once = |producer| {
         let is_forgotten =
             |of: &Conditions<'_>| of.machine.promises.is_idempotent && of.machine.world.expires_producers;
-        is_compared(producer) && !conditions.get(&producer).is_some_and(is_forgotten)
+        let accepts_duplicates = |of: &Conditions<'_>| of.machine.promises.accepts_duplicates;
+        is_compared(producer)
+            && !conditions.get(&producer).is_some_and(|of| is_forgotten(of) || accepts_duplicates(of))
     };
     let mut found = BTreeMap::from_iter(order::find(history, is_once, has_order));
     // Which request gets an injected error depends on the number of earlier requests, so it is luck that no schedule changes.
@@ -63,6 +65,13 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
             // The record may be for a partition that the new topic lacks.
             Some(Outcome::Failed(failure))
                 if failure.kind == ErrorKind::Timeout && !history.deleted.is_empty() =>
+            {
+                false
+            }
+            // Kafka's producer fails too as soon as enough batches are ready for one request.
+            Some(Outcome::Failed(failure))
+                if failure.maybe_written
+                    && conditions.get(&id.producer).is_some_and(|of| !of.fits_connection) =>
             {
                 false
             }

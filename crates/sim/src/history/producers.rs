@@ -135,6 +135,8 @@ pub struct ProducerPromises {
     pub prompt_time: Option<Duration>,
     /// Whether the program has set milena.suspect.memory.percent, and so wants records to be refused early.
     pub has_own_suspect_limit: bool,
+    /// Whether it has set milena.take.back.duplicates, and has no idempotence.
+    pub accepts_duplicates: bool,
 }
 
 /// The properties of the world that a producer's promises depend on.

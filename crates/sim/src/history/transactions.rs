@@ -91,6 +91,8 @@ pub struct TransactionRules {
     pub has_old_brokers: bool,
     /// Whether the coordinator may forget an idle transactional.id.
     pub may_expire_ids: bool,
+    /// Whether leaders may append a transactional batch without asking the coordinator.
+    pub lacks_verification: bool,
     /// Whether a producer's milena.replication.timeout.ms is too short for healthy followers.
     pub may_never_commit: bool,
 }

@@ -172,6 +172,7 @@ impl TransactionPlan {
             has_v2: self.broker.get("transaction.version").is_none(),
             has_old_brokers: swarm.choices().contains_key("versions"),
             may_expire_ids: self.broker.get("transactional.id.expiration.ms").is_some(),
+            lacks_verification: self.broker.get("transaction.partition.verification.enable") == Some("false"),
             may_never_commit: self.processors.iter().chain(&self.writers).any(|program| {
                 let timeout = program.producer.number("milena.replication.timeout.ms").unwrap_or(0);
                 timeout > 0 && Duration::from_millis(timeout.unsigned_abs()) < SHORTEST_REPLICATION

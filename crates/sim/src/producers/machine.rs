@@ -72,6 +72,8 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         metadata_max_idle: config.client.metadata_max_idle,
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
         has_own_suspect_limit: plan.settings.get("milena.suspect.memory.percent").is_some(),
+        accepts_duplicates: !config.idempotence
+            && plan.settings.get("milena.take.back.duplicates") == Some("true"),
         // A rebootstrap waits for the timeout of the requests in flight (docs/limits.md).
         prompt_time: plan.prompt_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)).map(|time| {
             let is_replaced = sim.plan.faults.contains(&FaultKind::AllReplaced);
