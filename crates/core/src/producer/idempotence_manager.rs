@@ -105,7 +105,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             }
             // Another request can do no harm, and the broker may not fail again.
             code if code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR => {
-                turn.client.retry(completion, code, turn.now)
+                turn.client.retry(completion, code, turn.now);
             }
             // The right may be granted later, so only the queued records fail (idempotence_35).
             code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
