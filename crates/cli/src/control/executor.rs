@@ -242,9 +242,13 @@ async fn wait_for_leader(
     let deadline = Instant::now() + timeout;
     loop {
         let found = partition(cluster, topic, id);
-        if found.leader.is_some()
+        // The controller lists a killed broker until its session ends.
+        let running = cluster.running();
+        let is_down = |broker: &&i32| !running.contains(broker);
+        let down: Vec<_> = found.isr.iter().filter(is_down).collect();
+        if found.leader.is_some_and(|leader| running.contains(&leader))
             && found.leader != other_than
-            && in_sync.is_none_or(|count| found.isr.len() == count)
+            && in_sync.is_none_or(|count| found.isr.len() == count && down.is_empty())
         {
             return Ok(json!(found));
         }
@@ -257,6 +261,7 @@ async fn wait_for_leader(
                 (None, _) => "the topic does not exist".to_owned(),
                 (Some(count), _) if !(0..count).contains(&id) => format!("the topic has {count} partitions"),
                 (_, None) => "it has no leader".to_owned(),
+                _ if !down.is_empty() => format!("its in-sync replicas {down:?} are down"),
                 (_, Some(leader)) => format!("broker {leader} leads it, and {:?} are in sync", found.isr),
             };
             let wanted: String = wanted.into_iter().flatten().collect();

@@ -283,6 +283,9 @@ fn control_06_handle_ends_only_its_fault() {
     let wait = |other_than: &Value, in_sync: u32| json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "other_than": other_than, "in_sync": in_sync, "timeout_ms": LONG_MS });
     let leader = cluster.ok(&wait(&json!(null), 3))["leader"].take();
     let kill = cluster.ok(&json!({ "command": "kill", "broker": leader }));
+    let any_leader =
+        json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "timeout_ms": LONG_MS });
+    assert_ne!(cluster.ok(&any_leader)["leader"], leader);
     assert_ne!(cluster.ok(&wait(&leader, 2))["leader"], leader);
     cluster.ok(&end(&kill));
     cluster.ok(&wait(&json!(null), 3));
