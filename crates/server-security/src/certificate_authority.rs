@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use milena_security::hash::random_bytes;
-use milena_security::tls::{PROVIDERS, provider};
+use milena_security::tls::{new_p256_key, signing_key};
 use milena_security::{Result, Secret, SecurityError, bail};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
@@ -137,36 +137,15 @@ struct P256Key {
 }
 
 impl P256Key {
-    /// The providers of rustls cannot generate keys. But a private key is only a random number, and they compute its public key.
     fn generate() -> Result<Self> {
-        /// The version of PKCS#8, and the algorithm: id-ecPublicKey with prime256v1 (RFC 5915).
-        const ALGORITHM: &[u8] = b"\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
-        provider()?;
-        let mut number = zeroize::Zeroizing::new(random_bytes::<32>());
-        // It must be less than the order of the curve, which starts with 0xffffffff.
-        number[0] = number[0].min(0xfe);
-        let private =
-            Secret::new([b"\x30\x41", ALGORITHM, b"\x04\x27\x30\x25\x02\x01\x01\x04\x20", &*number].concat());
-        let key = PROVIDERS.iter().find_map(|provider| {
-            let private = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(private.expose().clone()));
-            let key = provider()?.key_provider.load_private_key(private).ok()?;
-            Some((
-                key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256])?,
-                *key.public_key()?.last_chunk::<65>()?,
-            ))
-        });
-        let (signer, public_key) =
-            key.ok_or_else(|| not_created("ring cannot create keys: use the feature `aws-lc-rs`"))?;
-        // ring reads only keys that contain their public key.
-        let both = [
-            b"\x30\x81\x87",
-            ALGORITHM,
-            b"\x04\x6d\x30\x6b\x02\x01\x01\x04\x20",
-            &*number,
-            b"\xa1\x44\x03\x42\x00",
-            &public_key,
-        ];
-        Ok(Self { signer, public_key, pem: pem("PRIVATE KEY", Secret::new(both.concat()).expose()).into() })
+        let private = new_p256_key()?;
+        let key = signing_key(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(private.expose().clone())))?;
+        let signer = key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
+        let public_key = key.public_key().and_then(|key| key.last_chunk::<65>().copied());
+        let (signer, public_key) = signer
+            .zip(public_key)
+            .ok_or_else(|| not_created("the crypto provider cannot sign with P-256"))?;
+        Ok(Self { signer, public_key, pem: pem("PRIVATE KEY", private.expose()).into() })
     }
 }
 

@@ -21,7 +21,7 @@ mod verifier;
 pub use certificate::{CertificateFields, NameAttribute};
 pub use client::{explain, server_name};
 pub use pem::Pem;
-pub use provider::{PROVIDERS, provider, signing_key};
+pub use provider::{new_p256_key, provider, signing_key};
 pub use settings::{SslSettings, StoreSettings};
 pub use verifier::is_end_entity;
 
