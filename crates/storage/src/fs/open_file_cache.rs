@@ -307,6 +307,10 @@ impl FileSystem for CachedFileSystem {
         let (moved, replaced) = (self.0.names.files_at(from), self.0.names.files_at(to));
         let (mut moved_states, mut replaced_states) = (lock_all(&moved), lock_all(&replaced));
         self.0.keep_open(&replaced, &mut replaced_states);
+        // Windows cannot rename a directory that has open files.
+        for state in moved_states.iter_mut().filter(|state| state.path != from) {
+            state.handle = None;
+        }
         self.0.inner.rename(from, to)?;
         self.0.mark_deleted(&replaced, &mut replaced_states);
         for (slot, state) in moved.iter().zip(&mut moved_states) {
@@ -510,6 +514,17 @@ mod tests {
         disk.limit_open_files(Some(0));
         let error = fs.open(Path::new("another"), OpenMode::Create).unwrap_err();
         assert!(is_out_of_descriptors(&error), "{error}");
+    }
+
+    #[test]
+    fn renaming_a_directory_closes_its_files() {
+        let (disk, fs) = cached(10);
+        fs.create_dir_all(Path::new("a")).unwrap();
+        let file = fs.open(Path::new("a/x"), OpenMode::Create).unwrap();
+        write(&file, "kept");
+        fs.rename(Path::new("a"), Path::new("b")).unwrap();
+        assert_eq!(disk.open_files(), 0);
+        assert_eq!(read(&file), "kept");
     }
 
     #[test]

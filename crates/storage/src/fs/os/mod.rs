@@ -2,10 +2,10 @@
 
 #[cfg(unix)]
 mod unix;
-#[cfg(not(unix))]
+#[cfg(windows)]
 mod windows;
 
 #[cfg(unix)]
 pub(super) use self::unix::*;
-#[cfg(not(unix))]
+#[cfg(windows)]
 pub(super) use self::windows::*;

@@ -17,6 +17,10 @@ pub(crate) fn restrict_to_owner(options: &mut OpenOptions, path: &Path) {
     options.mode(0o600).create_new(true);
 }
 
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)
+}
+
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }

@@ -1,15 +1,35 @@
 //! Files on Windows.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::windows::fs::FileExt as _;
 use std::path::Path;
+use std::thread;
+use std::time::Duration;
 
 /// ERROR_TOO_MANY_OPEN_FILES.
 pub(crate) const TOO_MANY_OPEN_FILES: &[i32] = &[4];
 
+/// ERROR_ACCESS_DENIED and ERROR_SHARING_VIOLATION.
+const IN_USE: [i32; 2] = [5, 32];
+const RENAME_RETRIES: u32 = 100;
+const RENAME_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
 /// A file inherits the rights of its directory.
 pub(crate) fn restrict_to_owner(_options: &mut OpenOptions, _path: &Path) {}
+
+/// Waits while a sync or a virus scanner keeps a file open. An error would mark the whole log directory as failed.
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    for _ in 0..RENAME_RETRIES {
+        match fs::rename(from, to) {
+            Err(error) if error.raw_os_error().is_some_and(|code| IN_USE.contains(&code)) => {
+                thread::sleep(RENAME_RETRY_INTERVAL);
+            }
+            result => return result,
+        }
+    }
+    fs::rename(from, to)
+}
 
 /// Windows cannot open directories as files, and journals their entries anyway.
 pub(crate) fn sync_dir(_dir: &Path) -> io::Result<()> {
