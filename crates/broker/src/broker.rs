@@ -422,7 +422,7 @@ async fn bind(
 ) -> Result<BoundListener, BrokerError> {
     let until = Instant::now() + SHUTDOWN_WAIT;
     loop {
-        match SocketServer::bind(config, host, is_for_clients).await {
+        match SocketServer::bind(config, host, is_for_clients) {
             Err(BrokerError::Bind { source, .. })
                 if source.kind() == std::io::ErrorKind::AddrInUse && Instant::now() < until =>
             {

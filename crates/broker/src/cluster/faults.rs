@@ -31,7 +31,7 @@ impl EmbeddedCluster {
     ///   the broker has already sent arrives.
     /// - New connections hang: on Linux the accept queue of the listener is full, so the kernel drops each SYN. The client stays in
     ///   SYN_SENT and retries after 1 s, 3 s, 7 s. A connection that was established but not accepted before the fault stays silent. On
-    ///   other systems, all new connections are like that.
+    ///   other systems, all new connections are like that, as far as the accept queue has room: 128 on macOS, 4,096 on Windows.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].

@@ -78,13 +78,13 @@ impl Host {
     }
 
     /// Opens a listener.
-    pub(crate) async fn bind(
+    pub(crate) fn bind(
         &self,
         name: &str,
         address: SocketAddr,
         is_for_clients: bool,
     ) -> io::Result<FaultyListener> {
-        FaultyListener::bind(self, name, address, is_for_clients).await
+        FaultyListener::bind(self, name, address, is_for_clients)
     }
 
     /// Connects to another broker, or to this one. Hangs while a fault cuts the connection.

@@ -14,6 +14,7 @@ use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
+use crate::os;
 use crate::tasks::MAX_TIMEOUT;
 
 /// A fault of the network.
@@ -303,7 +304,7 @@ pub(crate) enum Direction {
 }
 
 /// Linux's default maximum. With tokio's 128, clients that connect together wait a second for the retry of their SYN.
-const BACKLOG: i32 = 4096;
+const BACKLOG: i32 = os::backlog(4096);
 /// The backlog while connections are blocked. With 0, the kernel would assume a SYN flood.
 const BLOCKED_BACKLOG: i32 = 1;
 /// Number of connections that fill the queue: one more than the backlog, and others in case one is being accepted at this moment.
@@ -320,9 +321,15 @@ pub(super) struct ListenerSocket {
 }
 
 impl ListenerSocket {
-    pub(super) async fn bind(name: &str, link: Link, address: SocketAddr) -> io::Result<Self> {
-        let socket = TcpListener::bind(address).await?;
-        SockRef::from(&socket).listen(BACKLOG)?;
+    pub(super) fn bind(name: &str, link: Link, address: SocketAddr) -> io::Result<Self> {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        // Allows a port that is in TIME_WAIT. On Windows this option would let another program take the port.
+        socket.set_reuse_address(cfg!(unix))?;
+        socket.set_nonblocking(true)?;
+        socket.bind(&address.into())?;
+        // Windows takes the backlog only from the first `listen`.
+        socket.listen(BACKLOG)?;
+        let socket = TcpListener::from_std(socket.into())?;
         Ok(Self { name: name.to_owned(), link, socket, fillers: Mutex::default() })
     }
 
@@ -343,9 +350,11 @@ impl ListenerSocket {
     }
 
     /// Blocks new connections by filling the accept queue, so that the kernel ignores each SYN; or allows them again.
+    ///
+    /// Only Linux does that. On other systems, new connections are established, and wait in the queue without a response.
     pub(super) fn block_connections(&self, is_blocked: bool) {
         let mut fillers = self.fillers.lock();
-        if is_blocked == fillers.is_some() {
+        if !os::FULL_BACKLOG_IS_SILENT || is_blocked == fillers.is_some() {
             return;
         }
         let socket = SockRef::from(&self.socket);
@@ -376,7 +385,7 @@ mod tests {
     #[tokio::test]
     async fn burst_of_connections_fits_into_the_backlog() {
         let link = Link::Accepted { at: 1, is_for_clients: true };
-        let listener = ListenerSocket::bind("test", link, ([127, 0, 0, 1], 0).into()).await.unwrap();
+        let listener = ListenerSocket::bind("test", link, ([127, 0, 0, 1], 0).into()).unwrap();
         let system_limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
         for _ in 0..system_limit.trim().parse().unwrap_or(128).min(300) {
             std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), Duration::from_secs(30))

@@ -415,7 +415,7 @@ pub(crate) struct FaultyListener {
 }
 
 impl FaultyListener {
-    pub(super) async fn bind(
+    pub(super) fn bind(
         host: &Host,
         name: &str,
         address: SocketAddr,
@@ -424,7 +424,7 @@ impl FaultyListener {
         let link = Link::Accepted { at: host.broker, is_for_clients };
         let socket = match host.network.take_unclosed_listener(host.broker, name) {
             Some(socket) => socket,
-            None => Arc::new(ListenerSocket::bind(name, link, address).await?),
+            None => Arc::new(ListenerSocket::bind(name, link, address)?),
         };
         host.network.add_listener(&socket);
         let link_state = LinkState::new(host.network.clone(), host.network.new_link(), link, Direction::In);

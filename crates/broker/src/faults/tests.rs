@@ -44,7 +44,7 @@ async fn faults_never_lose_or_reorder_data() {
     let network = Arc::new(FaultyNetwork::default());
     let host = |broker| Host { broker, network: network.clone() };
     let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let mut listener = host(2).bind("INTERNAL", anywhere, false).await.unwrap();
+    let mut listener = host(2).bind("INTERNAL", anywhere, false).unwrap();
     let port = listener.local_addr().unwrap().port();
     let from = host(1);
     let (connected, accepted) = tokio::join!(from.connect(2, "127.0.0.1", port), listener.accept());
@@ -89,7 +89,7 @@ async fn end_of_a_stream_is_delayed_like_its_data() {
     let network = Arc::new(FaultyNetwork::default());
     let host = Host { broker: 1, network: network.clone() };
     let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let mut listener = host.bind("PLAINTEXT", anywhere, true).await.unwrap();
+    let mut listener = host.bind("PLAINTEXT", anywhere, true).unwrap();
     let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (mut accepted, _) = listener.accept().await.unwrap();
     let hour = network.begin(NetFault::Delay(1, Duration::from_hours(1)));
@@ -111,7 +111,7 @@ async fn infinite_delay_ends_with_its_fault() {
     let network = Arc::new(FaultyNetwork::default());
     let host = |broker| Host { broker, network: network.clone() };
     let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let mut listener = host(2).bind("INTERNAL", anywhere, false).await.unwrap();
+    let mut listener = host(2).bind("INTERNAL", anywhere, false).unwrap();
     let port = listener.local_addr().unwrap().port();
     let from = host(1);
     let (connected, accepted) = tokio::join!(from.connect(2, "127.0.0.1", port), listener.accept());

@@ -80,14 +80,14 @@ pub(crate) struct SocketServer {
 
 impl SocketServer {
     /// Opens the port of a listener, so that its address is known before the broker accepts connections.
-    pub(crate) async fn bind(
+    pub(crate) fn bind(
         config: &ListenerConfig,
         host: &Host,
         is_for_clients: bool,
     ) -> Result<BoundListener, BrokerError> {
         let failed =
             |source| BrokerError::Bind { listener: config.name.clone(), address: config.bind, source };
-        let socket = host.bind(&config.name, config.bind, is_for_clients).await.map_err(failed)?;
+        let socket = host.bind(&config.name, config.bind, is_for_clients).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
         Ok(BoundListener {
             config: config.clone(),

@@ -74,7 +74,7 @@ async fn serve_with(
     config: SocketConfig,
     handler: Arc<dyn RequestHandler>,
 ) -> (SocketServer, std::net::SocketAddr) {
-    let listener = SocketServer::bind(&ListenerConfig::loopback(0), &Host::alone(1), true).await.unwrap();
+    let listener = SocketServer::bind(&ListenerConfig::loopback(0), &Host::alone(1), true).unwrap();
     let address = listener.address;
     let gate = TaskGate::new(tokio::runtime::Handle::current());
     (
@@ -200,8 +200,8 @@ async fn bad_input_34_full_listener_closes_the_oldest_idle_client() {
 #[tokio::test(start_paused = true)]
 async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let loopback = ListenerConfig::loopback(0);
-    let clients = SocketServer::bind(&loopback, &Host::alone(1), true).await.unwrap();
-    let brokers = SocketServer::bind(&loopback, &Host::alone(1), false).await.unwrap();
+    let clients = SocketServer::bind(&loopback, &Host::alone(1), true).unwrap();
+    let brokers = SocketServer::bind(&loopback, &Host::alone(1), false).unwrap();
     let (for_clients, for_brokers) = (0, 1);
     let (release, handled) = (Arc::default(), Arc::default());
     let handler: Arc<dyn RequestHandler> = Arc::new(Echo { release, response_padding: 0, handled });

@@ -10,6 +10,14 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Whether a listener can bind a port that another socket has bound, if both set SO_REUSEADDR.
 pub(crate) const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
+/// Whether the system ignores a SYN if the accept queue is full. Other systems can refuse or reset the connection.
+pub(crate) const FULL_BACKLOG_IS_SILENT: bool = cfg!(target_os = "linux");
+
+/// Returns the argument of `listen` for a queue of `length` connections. The system can limit it.
+pub(crate) const fn backlog(length: i32) -> i32 {
+    length
+}
+
 /// Closes a directory to the other users of the machine.
 pub(crate) fn restrict_to_owner(dir: &Path) -> io::Result<()> {
     fs::set_permissions(dir, Permissions::from_mode(0o700))

@@ -1,9 +1,17 @@
-//! Systems that are not Unix.
+//! Windows.
 
 use std::io;
 use std::path::Path;
 
 pub(crate) const CAN_RESERVE_PORTS: bool = false;
+
+/// Windows refuses a connection if the accept queue is full.
+pub(crate) const FULL_BACKLOG_IS_SILENT: bool = false;
+
+/// Winsock's `SOMAXCONN_HINT`. Windows limits a positive backlog to 200.
+pub(crate) const fn backlog(length: i32) -> i32 {
+    -length
+}
 
 /// A directory inherits the rights of its parent.
 pub(crate) fn restrict_to_owner(_dir: &Path) -> io::Result<()> {
