@@ -19,6 +19,7 @@ use super::feed::{Feed, FeedFile};
 use super::outcome::ScenarioRun;
 use super::process::CheckedProcess;
 use crate::args::{CheckArgs, TopicSpec};
+use crate::os::HAS_SIGTERM;
 use crate::usage_error;
 
 const BROKERS: i16 = 3;
@@ -361,7 +362,8 @@ impl Run<'_> {
         };
         let mut notes = Vec::new();
         let grace = GRACE.min(self.plan.args.timeout);
-        if !self.process.terminate(grace).await {
+        // Without SIGTERM, the program runs until the report is made. Otherwise the report would blame it for not closing its clients.
+        if HAS_SIGTERM && !self.process.terminate(grace).await {
             notes.push(format!("The program did not end within {grace:?} after SIGTERM, and was killed."));
         }
         let exit = self.process.exit_status();

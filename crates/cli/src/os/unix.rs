@@ -14,6 +14,9 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+/// Whether a process can ask another one to end cleanly.
+pub(crate) const HAS_SIGTERM: bool = true;
+
 /// The signals that stop a command. Receives all that arrive after its creation.
 pub(crate) struct StopSignals {
     interrupt: Signal,

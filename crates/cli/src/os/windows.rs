@@ -1,20 +1,36 @@
-//! Systems without signals.
+//! Windows.
 
 use std::future::pending;
+use std::os::windows::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::{fs, io};
 
-/// The signals that stop a command. Receives Ctrl-C only during a call of `received`.
-pub(crate) struct StopSignals;
+use tokio::signal::windows::{CtrlBreak, CtrlC, CtrlClose, ctrl_break, ctrl_c, ctrl_close};
+
+/// No event of the console makes all programs end cleanly: Java prints its threads after Ctrl-Break.
+pub(crate) const HAS_SIGTERM: bool = false;
+
+/// The events of the console that stop a command. Receives all that arrive after its creation.
+pub(crate) struct StopSignals {
+    ctrl_c: CtrlC,
+    ctrl_break: CtrlBreak,
+    /// The console was closed. Windows ends the process a few seconds later.
+    close: CtrlClose,
+}
 
 impl StopSignals {
     pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self)
+        Ok(Self { ctrl_c: ctrl_c()?, ctrl_break: ctrl_break()?, close: ctrl_close()? })
     }
 
     pub(crate) async fn received(&mut self) {
-        if tokio::signal::ctrl_c().await.is_err() {
+        let received = tokio::select! {
+            received = self.ctrl_c.recv() => received,
+            received = self.ctrl_break.recv() => received,
+            received = self.close.recv() => received,
+        };
+        if received.is_none() {
             pending::<()>().await;
         }
     }
@@ -25,7 +41,11 @@ pub(crate) async fn stdout_closed() {
     pending().await
 }
 
-pub(crate) fn start_process_group(_command: &mut Command) {}
+/// Gives a program a process group of its own. Ctrl-C then reaches only this process.
+pub(crate) fn start_process_group(command: &mut Command) {
+    const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
+    command.creation_flags(CREATE_NEW_PROCESS_GROUP);
+}
 
 /// There is no signal that a program could handle, so this kills it.
 pub(crate) fn terminate_process_group(child: &mut Child) {
