@@ -1,0 +1,78 @@
+# Builds the command and its packages on each system's own runner, and tests them there. It publishes nothing.
+# docs/platforms.md says whether it has run.
+name: packages
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  packages:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: x86_64-unknown-linux-musl, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm }
+          - { target: aarch64-apple-darwin, runner: macos-15 }
+          - { target: x86_64-apple-darwin, runner: macos-15-intel }
+          - { target: x86_64-pc-windows-gnu, runner: windows-2025 }
+    name: ${{ matrix.target }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    env:
+      TARGET: ${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.12"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "17"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "22"
+      - name: Install Rust
+        run: |
+          rustup toolchain install
+          rustup target add "$TARGET"
+      - name: Install the C compiler for musl
+        if: runner.os == 'Linux'
+        run: python3 -m pip install ziglang==0.17.1 cargo-zigbuild==0.24.1
+      - name: Build, try and pack the command
+        run: packaging/release "$TARGET" verify tarball deb wheel jar npm
+      - name: Test the packages in empty projects
+        run: python3 packages/test all --packages target/packages
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.target }}
+          path: target/packages
+          if-no-files-found: error
+
+  image:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    env:
+      COMPOSE_FILE: packaging/compose.yaml
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Start the example
+        run: docker compose up --build --wait
+      - name: Send a record from one container to another
+        run: |
+          echo hello | docker compose exec -T kafka milena produce -t orders
+          timeout 60 bash -c 'until docker compose logs reader | grep -q hello; do sleep 1; done'
