@@ -64,10 +64,10 @@ class BrokerProcess:
         self._pending: dict[int, Future[Json]] = {}
         self._ended: str | None = None
         pipe = subprocess.PIPE
+        command = [self._binary, "broker", "--stdio", "--memory", *arguments]
         try:
-            self._child = subprocess.Popen(
-                [self._binary, "broker", "--stdio", "--memory", *arguments], stdin=pipe, stdout=pipe, stderr=pipe
-            )
+            # In its own session, the cluster survives Ctrl-C in a debugger or a notebook.
+            self._child = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
         except OSError as error:
             raise ClusterError(f"cannot run {self._binary}: {error}") from None
         self.pid = self._child.pid
