@@ -16,6 +16,7 @@ test("an order survives its leader", async ({ kafka }) => {
   const producer = new Kafka({ ...kafka.kafkajsConfig(), ...patient }).producer(patient);
   await producer.connect();
   await producer.send({ topic: "orders", messages: [{ value: "before" }] });
+  await kafka.waitForLeader("orders", 0, { inSync: 3, timeoutMs: 120_000 });
   const leader = await kafka.leader("orders", 0);
   {
     await using _crash = await kafka.kill(leader);

@@ -31,6 +31,7 @@ def test_order_survives_its_leader(kafka: KafkaCluster) -> None:
     producer = Producer({**kafka.librdkafka_config(), "enable.idempotence": True})
     producer.produce("orders", b"before")
     assert producer.flush(120) == 0
+    kafka.wait_for_leader("orders", 0, in_sync=3, timeout=120)
     leader = kafka.leader("orders", 0)
     with kafka.kill(leader):
         producer.produce("orders", b"after")

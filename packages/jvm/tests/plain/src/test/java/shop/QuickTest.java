@@ -55,6 +55,7 @@ class QuickTest {
     var text = new StringSerializer();
     try (var producer = new KafkaProducer<>(kafka.getClientProperties(), text, text)) {
       producer.send(new ProducerRecord<>("orders", "before")).get();
+      kafka.waitForInSync("orders", 0, 3, ofSeconds(120));
       int leader = kafka.leader("orders", 0);
       try (Fault crash = kafka.kill(leader)) {
         producer.send(new ProducerRecord<>("orders", "after")).get();
