@@ -1,6 +1,7 @@
 // The commands of the control protocol as methods.
 
 import { AssertionError } from "node:assert";
+import { isUint8Array } from "node:util/types";
 import { BrokerProcess, ClusterError, type Json } from "./process.js";
 import type {
   ClientOptions,
@@ -334,7 +335,9 @@ function withCamelCase(value: any): any {
 }
 
 function encode(data?: Data): string | null {
-  return data === null || data === undefined ? null : Buffer.from(data).toString("base64");
+  if (data === null || data === undefined) return null;
+  if (typeof data === "string" || isUint8Array(data)) return Buffer.from(data).toString("base64");
+  throw new TypeError("a key, a value or a header must be a string, a Uint8Array or null; repeat a header as pairs");
 }
 
 function decode(text: string | null): Buffer | null {

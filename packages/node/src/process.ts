@@ -2,15 +2,16 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import type { Socket } from "node:net";
-import { createInterface } from "node:readline";
+import type { Readable } from "node:stream";
 import * as timers from "node:timers";
 
 const PROTOCOL = 1;
 const VERSION: string = require("../package.json").version;
 const LOG_LINES = 30;
-const START_TIMEOUT_MS = 60_000;
-const STOP_TIMEOUT_MS = 30_000;
+const PING_INTERVAL_S = 10;
+const SILENCE_LIMIT_S = 60;
 const PARENT_PID = process.ppid;
+const IS_WORKER = process.connected && Boolean(process.env.VITEST_WORKER_ID ?? process.env.JEST_WORKER_ID);
 // A test can replace the timers later.
 const { setInterval, clearInterval } = timers;
 
@@ -47,15 +48,31 @@ function findBinary(): string {
  * The workers of Vitest and Jest do not notice that their runner was killed. A wait or a client would keep a worker
  * running, and so its cluster. Jest hides the event `disconnect` from tests, so this polls.
  */
-function endWithTestRunner(): NodeJS.Timeout | undefined {
-  if (!process.connected || !(process.env.VITEST_WORKER_ID ?? process.env.JEST_WORKER_ID)) return;
-  return setInterval(() => {
-    try {
-      process.kill(PARENT_PID, 0);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ESRCH") process.kill(process.pid, "SIGKILL");
-    }
-  }, 1000).unref();
+function endWithTestRunner(): void {
+  if (!IS_WORKER) return;
+  try {
+    process.kill(PARENT_PID, 0);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ESRCH") process.kill(process.pid, "SIGKILL");
+  }
+}
+
+/** `readline` also splits at U+2028, which a string in JSON can have. */
+function readLines(stream: Readable, receive: (line: string) => void): void {
+  let rest = "";
+  stream.setEncoding("utf8").on("data", (text: string) => {
+    const lines = text.split("\n");
+    lines[0] = rest + lines[0];
+    rest = lines.pop()!;
+    lines.forEach(receive);
+  });
+  stream.on("end", () => rest && receive(rest));
+}
+
+/** JSON would turn NaN and Infinity into null, which selects the default. */
+function refuseNonFinite(name: string, value: unknown): unknown {
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`${name} cannot be ${value}`);
+  return value;
 }
 
 export class BrokerProcess {
@@ -70,11 +87,12 @@ export class BrokerProcess {
   /** Why the process has ended, or is being killed. */
   #cause?: string;
   #isStopping = false;
+  #silentSeconds = 0;
 
   static async start(args: string[]): Promise<BrokerProcess> {
     const started = new BrokerProcess(args);
     try {
-      started.hello = await started.#limit(started.#response(0, ""), "started", START_TIMEOUT_MS);
+      started.hello = await started.#response(0, "");
       const { version, protocol } = started.hello;
       if (version === VERSION && protocol === PROTOCOL) return started;
       throw started.#error(
@@ -96,11 +114,11 @@ export class BrokerProcess {
     this.#child.on("error", (error) => (this.#cause ??= `cannot run ${this.#binary}: ${error.message}`));
     // If the pipe is closed, the process ends, and the requests fail with that cause.
     this.#child.stdin.on("error", () => {});
-    createInterface(this.#child.stdout).on("line", (line) => this.#receive(line));
-    createInterface(this.#child.stderr).on("line", (line) => {
+    readLines(this.#child.stdout, (line) => this.#receive(line));
+    readLines(this.#child.stderr, (line) => {
       if (this.#log.push(line) > LOG_LINES) this.#log.shift();
     });
-    const watchdog = endWithTestRunner();
+    const watchdog = setInterval(() => this.#watch(), 1000).unref();
     this.#closed = new Promise((resolve) =>
       this.#child.on("close", (code, signal) => {
         clearInterval(watchdog);
@@ -131,7 +149,7 @@ export class BrokerProcess {
     if (this.#isStopping) throw new ClusterError("the cluster was stopped");
     const id = ++this.#lastId;
     // The id comes first, so that the error for a line that is too long has it.
-    const line = JSON.stringify({ id, command, ...fields });
+    const line = JSON.stringify({ id, command, ...fields }, refuseNonFinite);
     const cancel = () => this.request("cancel", { request: id }).catch(() => {});
     signal?.addEventListener("abort", cancel);
     this.#child.stdin.write(`${line}\n`);
@@ -149,7 +167,7 @@ export class BrokerProcess {
     this.#isStopping = true;
     this.#holdEventLoop();
     this.#child.stdin.end();
-    await this.#limit(this.#closed, "stopped", STOP_TIMEOUT_MS);
+    await this.#closed;
     if (endedEarly || this.#child.exitCode !== 0) throw this.#error(this.#cause!);
   }
 
@@ -163,6 +181,7 @@ export class BrokerProcess {
   }
 
   #receive(line: string): void {
+    this.#silentSeconds = 0;
     let response: Json, id: number;
     try {
       response = JSON.parse(line);
@@ -181,14 +200,15 @@ export class BrokerProcess {
     for (const handle of [this.#child, ...(this.#child.stdio as unknown as Socket[])]) handle[method]();
   }
 
-  /** Kills the process after the timeout. The timer of `AbortSignal` also runs in a test with fake timers. */
-  async #limit<T>(work: Promise<T>, what: string, timeoutMs: number): Promise<T> {
-    const timeout = AbortSignal.timeout(timeoutMs);
-    timeout.onabort = () => this.#kill(`has not ${what} in ${timeoutMs / 1000} s, and was killed`);
-    try {
-      return await work;
-    } finally {
-      timeout.onabort = null;
+  /** A frozen process cannot time its waits out. Counting, unlike a clock, stands still at a breakpoint. */
+  #watch(): void {
+    endWithTestRunner();
+    if (this.#pending.size === 0 && !this.#isStopping) {
+      this.#silentSeconds = 0;
+    } else if (++this.#silentSeconds >= SILENCE_LIMIT_S) {
+      this.#kill(`has not responded for ${SILENCE_LIMIT_S} s, and was killed`);
+    } else if (this.#silentSeconds % PING_INTERVAL_S === 0 && !this.#isStopping) {
+      this.#child.stdin.write('{"id":-1,"command":"scenarios"}\n');
     }
   }
 

@@ -51,9 +51,9 @@ test("records keep all their parts", async () => {
   await using kafka = await startKafka({ brokers: 1 });
   await kafka.createTopic("bytes", { partitions: 2, replicas: 1, settings: { "retention.ms": -1 } });
   const parts = { value: Buffer.from([0, 255]), partition: 1, timestamp: 7 };
-  const positions = await kafka.produce("bytes", [{ ...parts, key: "é", headers: { a: null } }]);
+  const positions = await kafka.produce("bytes", [{ ...parts, key: "é", headers: { "a\u2028": null } }]);
   expect(positions).toEqual([{ partition: 1, offset: 0 }]);
-  const expected = [{ ...parts, offset: 0, key: Buffer.from("é"), headers: [["a", null]] }];
+  const expected = [{ ...parts, offset: 0, key: Buffer.from("é"), headers: [["a\u2028", null]] }];
   expect(await kafka.waitForRecords("bytes", 1)).toEqual(expected);
   expect(await kafka.records("bytes", { uncommitted: true })).toEqual(expected);
   expect(await kafka.partitions("bytes")).toMatchObject([{ isr: [1] }, { isr: [1] }]);
@@ -105,6 +105,9 @@ test("errors name their cause", async ({ kafka }) => {
   const aborted = kafka.waitForGroup("none", { timeoutMs: 600_000, signal: AbortSignal.timeout(10) });
   await expect(aborted).rejects.toMatchObject({ kind: "cancelled" });
   await expect(kafka.kill(9)).rejects.toThrow("unknown broker 9");
+  await expect(kafka.waitForRecords("orders", 1, { timeoutMs: Infinity })).rejects.toThrow("cannot be Infinity");
+  // @ts-expect-error: Buffer.from would write two zeros
+  await expect(kafka.produce("orders", [{ value: ["x", "y"] }])).rejects.toThrow(TypeError);
   // @ts-expect-error: the option is timeoutMs
   await expect(kafka.waitForRecords("orders", 1, { timeout: 10 })).rejects.toThrow("unknown field");
   await expect(startKafka({ properties: { "num.partitions": "many" } })).rejects.toThrow(/exit code.*num\.partitions/s);

@@ -7,7 +7,6 @@ import subprocess
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
-from concurrent import futures
 from concurrent.futures import Future
 from contextlib import suppress
 from pathlib import Path
@@ -15,7 +14,8 @@ from typing import IO, Any, TypeVar, cast
 
 PROTOCOL = 1
 LOG_LINES = 30
-START_TIMEOUT = 60
+PING_INTERVAL = 10
+SILENCE_LIMIT = 60
 STOP_TIMEOUT = 30
 
 T = TypeVar("T")
@@ -52,6 +52,12 @@ def find_binary() -> str:
     )
 
 
+def in_thread(work: Callable[..., object], *arguments: object) -> threading.Thread:
+    thread = threading.Thread(target=work, args=arguments, name=f"milena{work.__name__}", daemon=True)
+    thread.start()
+    return thread
+
+
 class BrokerProcess:
     def __init__(self, arguments: Sequence[str]) -> None:
         self._binary = find_binary()
@@ -63,6 +69,9 @@ class BrokerProcess:
         self._write_lock = threading.Lock()
         self._pending: dict[int, Future[Json]] = {}
         self._ended: str | None = None
+        self._has_ended = threading.Event()
+        self._kill_cause: str | None = None
+        self._silent_seconds = 0
         pipe = subprocess.PIPE
         command = [self._binary, "broker", "--stdio", "--memory", *arguments]
         try:
@@ -75,22 +84,17 @@ class BrokerProcess:
         running.add(self)
         hello: Future[Json] = Future()
         self._pending[0] = hello
-        self._log_reader = threading.Thread(target=self._read_log, name="milena-log", daemon=True)
-        self._reader = threading.Thread(target=self._read_responses, name="milena-responses", daemon=True)
-        self._log_reader.start()
-        self._reader.start()
+        self._log_reader = in_thread(self._read_log)
+        self._reader = in_thread(self._read_responses)
+        in_thread(self._watch)
         try:
-            self.hello = self._check_hello(hello)
+            self.hello = self._check_hello(hello.result())
         except BaseException:
             self._child.kill()
             self._close()
             raise
 
-    def _check_hello(self, first_line: Future[Json]) -> Json:
-        try:
-            hello = first_line.result(START_TIMEOUT)
-        except futures.TimeoutError:
-            raise self.error(f"{self._binary} has not started in {START_TIMEOUT} s") from None
+    def _check_hello(self, hello: Json) -> Json:
         version = Path(__file__).with_name("version.txt").read_text("utf-8")
         if (hello.get("version"), hello.get("protocol")) != (version, PROTOCOL):
             raise self.error(
@@ -118,7 +122,7 @@ class BrokerProcess:
         response: Future[Json] = Future()
         result: Future[T] = Future()
 
-        def complete(_: Future[Json]) -> None:
+        def _complete() -> None:
             if result.set_running_or_notify_cancel():
                 try:
                     result.set_result(convert(response.result()))
@@ -129,7 +133,8 @@ class BrokerProcess:
             if result.cancelled():
                 self._write(json.dumps({"id": next(self._ids), "command": "cancel", "request": request}))
 
-        response.add_done_callback(complete)
+        # The caller's callbacks must not run in the thread that reads the responses.
+        response.add_done_callback(lambda _: in_thread(_complete))
         result.add_done_callback(cancel)
         with self._lock:
             if self._ended:
@@ -165,22 +170,34 @@ class BrokerProcess:
             self._input.write(f"{line}\n".encode())
             self._input.flush()
 
+    def _kill(self, cause: str) -> None:
+        self._kill_cause = cause
+        self._child.kill()
+
+    def _watch(self) -> None:
+        """A frozen process cannot time its waits out. Counting, unlike a clock, stands still at a breakpoint."""
+        while not self._has_ended.wait(1):
+            self._silent_seconds = silent = self._silent_seconds + 1 if self._pending else 0
+            if silent >= SILENCE_LIMIT:
+                self._kill(f"has not responded for {SILENCE_LIMIT} s, and was killed")
+            elif silent and silent % PING_INTERVAL == 0:
+                in_thread(self._write, '{"id":-1,"command":"scenarios"}')
+
     def _read_log(self) -> None:
         with cast(IO[bytes], self._child.stderr) as lines:
             for line in lines:
                 self._log.append(line.decode(errors="replace"))
 
     def _read_responses(self) -> None:
-        cause = None
         with cast(IO[bytes], self._child.stdout) as lines:
             for number, line in enumerate(lines):
+                self._silent_seconds = 0
                 try:
                     response = json.loads(line)
                     request = response.pop("id") if number else 0
                     is_ok = response.pop("ok", True)
                 except (ValueError, LookupError, AttributeError, TypeError):
-                    cause = f"does not speak Milena's control protocol: it wrote {line[:200]!r}"
-                    self._child.kill()
+                    self._kill(f"does not speak Milena's control protocol: it wrote {line[:200]!r}")
                     break
                 with self._lock:
                     waiter = self._pending.pop(request, None)
@@ -189,8 +206,10 @@ class BrokerProcess:
                 elif waiter:
                     waiter.set_exception(self.error(response["error"], response["kind"]))
         code = self._child.wait()
+        self._has_ended.set()
         self._log_reader.join(STOP_TIMEOUT)
-        cause = cause or (f"has ended with signal {-code}" if code < 0 else f"has ended with exit code {code}")
+        how = f"signal {-code}" if code < 0 else f"exit code {code}"
+        cause = self._kill_cause or f"has ended with {how}"
         with self._lock:
             self._ended = f"{self._binary} {cause}"
             waiters, self._pending = self._pending, {}

@@ -20,22 +20,34 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
     report = (yield).get_result()
     if report.failed:
-        cause = str(call.excinfo.value) if call.excinfo else ""
+        # The text of another exception is not read: its `__str__` can fail.
+        error = call.excinfo and call.excinfo.value
+        cause = str(error) if isinstance(error, _process.ClusterError) else ""
         for process in _process.running.copy():
             if (log := process.log()) not in cause:
                 report.sections.append((f"The end of the brokers' log ({process.pid})", log))
 
 
-@pytest.fixture
-def kafka(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
-    """A new cluster for this test. `@pytest.mark.kafka(...)` takes the options of `KafkaCluster`."""
+def marked_options(test: pytest.Item) -> dict[str, Any]:
     options: dict[str, Any] = {}
     # The marker of a test overrides the options of its class and module.
-    for marker in request.node.iter_markers("kafka"):
+    for marker in test.iter_markers("kafka"):
         if marker.args:
             raise TypeError("@pytest.mark.kafka takes only keyword arguments, such as brokers=3")
         options = {**marker.kwargs, **options}
-    with KafkaCluster(**options) as cluster:
+    return options
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    used = {"kafka", "kafka_factory", "kafka_session"}.intersection(getattr(item, "fixturenames", ()))
+    if used == {"kafka_session"} and marked_options(item):
+        pytest.fail("@pytest.mark.kafka cannot change kafka_session: use the fixture kafka", pytrace=False)
+
+
+@pytest.fixture
+def kafka(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
+    """A new cluster for this test. `@pytest.mark.kafka(...)` takes the options of `KafkaCluster`."""
+    with KafkaCluster(**marked_options(request.node)) as cluster:
         yield cluster
 
 
@@ -47,7 +59,8 @@ def kafka_session() -> Iterator[KafkaCluster]:
 
 
 @pytest.fixture
-def kafka_factory() -> Iterator[Callable[..., KafkaCluster]]:
-    """A function that starts a cluster with the options of `KafkaCluster`. The clusters end with the test."""
+def kafka_factory(request: pytest.FixtureRequest) -> Iterator[Callable[..., KafkaCluster]]:
+    """A function that starts a cluster. Its options override those of the marker. The clusters end with the test."""
+    marked = marked_options(request.node)
     with ExitStack() as clusters:
-        yield lambda **options: clusters.enter_context(KafkaCluster(**options))
+        yield lambda **options: clusters.enter_context(KafkaCluster(**{**marked, **options}))

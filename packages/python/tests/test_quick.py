@@ -3,6 +3,7 @@
 import asyncio
 import multiprocessing
 import os
+import queue
 import signal
 import sys
 import time
@@ -109,16 +110,16 @@ def test_scenario_without_a_client_does_not_pass(kafka: KafkaCluster) -> None:
         report.assert_clean()
 
 
-def test_async_waits_overlap_and_can_be_cancelled(kafka_session: KafkaCluster) -> None:
+def test_async_waits_overlap_and_can_be_cancelled(kafka: KafkaCluster) -> None:
     async def main() -> None:
-        endless = asyncio.create_task(kafka_session.wait_for_group_async("none", timeout=600))
-        records = asyncio.create_task(kafka_session.wait_for_records_async("shared", 1))
-        assert await kafka_session.wait_for_leader_async("shared") in kafka_session.broker_ids
+        endless = asyncio.create_task(kafka.wait_for_group_async("none", timeout=600))
+        records = asyncio.create_task(kafka.wait_for_records_async("shared", 1))
+        assert await kafka.wait_for_leader_async("shared") in kafka.broker_ids
         endless.cancel()
-        kafka_session.produce("shared", b"a")
+        kafka.produce("shared", b"a")
         assert (await records)[0].value == b"a"
 
-    kafka_session.create_topic("shared")
+    kafka.create_topic("shared")
     asyncio.run(main())
 
 
@@ -163,10 +164,34 @@ def test_missing_command_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_failed_test_shows_the_log(pytester: pytest.Pytester) -> None:
-    pytester.makepyfile("import test_quick\ndef test_fails(kafka): assert test_quick.wait_for_log(kafka)")
+    tests = """
+        import pytest, test_quick
+        class Unprintable(Exception):
+            def __str__(self): return 1
+        def test_odd_error(): raise Unprintable
+        def test_fails(kafka_session): assert test_quick.wait_for_log(kafka_session)
+        @pytest.mark.kafka(secured=True)
+        def test_ignored_marker(kafka_session): pass
+    """
+    pytester.makepyfile(tests)
     result = pytester.runpytest_inprocess()
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["*The end of the brokers' log*", "*the broker is ready*"])
+    result.assert_outcomes(failed=2, errors=1)
+    result.stdout.fnmatch_lines(["*cannot change kafka_session*", "*The end of the brokers' log*", "*is ready*"])
+
+
+def test_callback_can_use_the_cluster(kafka: KafkaCluster) -> None:
+    groups: queue.Queue[list[str]] = queue.Queue()
+    kafka.start_play("outage", timeout=0.1).add_done_callback(lambda _: groups.put(kafka.groups()))
+    assert groups.get(timeout=120) == []
+
+
+@unix_only
+def test_frozen_process_fails_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    kafka = KafkaCluster(brokers=1).start()
+    os.kill(kafka.pid, signal.SIGSTOP)
+    monkeypatch.setattr("milena_kafka._process.SILENCE_LIMIT", 1)
+    with pytest.raises(ClusterError, match="has not responded"), kafka:
+        kafka.wait_for_group("none", timeout=600)
 
 
 @unix_only

@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** The process {@code milena broker --stdio}, and the control protocol on its pipes. */
@@ -23,8 +24,8 @@ final class BrokerProcess {
 
   private static final Long PROTOCOL = 1L;
   private static final int LOG_LINES = 30;
-  private static final int START_TIMEOUT_SECONDS = 60;
-  private static final int STOP_TIMEOUT_SECONDS = 30;
+  private static final int PING_INTERVAL_SECONDS = 10;
+  private static final int SILENCE_LIMIT_SECONDS = 60;
 
   private final String binary = Binary.find();
   private final Process child;
@@ -38,6 +39,8 @@ final class BrokerProcess {
   /** Completes with the cause when the process has ended, and all its output is read. */
   private final CompletableFuture<String> ended = new CompletableFuture<>();
 
+  private final AtomicInteger silentSeconds = new AtomicInteger();
+  private volatile boolean isStopping;
   private volatile String killCause;
 
   BrokerProcess(List<String> arguments) {
@@ -55,8 +58,9 @@ final class BrokerProcess {
     pending.put(0L, firstLine);
     CompletableFuture<Void> logRead = inThread("milena-log", this::readLog);
     inThread("milena-responses", () -> readResponses(logRead));
+    inThread("milena-watchdog", this::watch);
     try {
-      hello = await(limit(firstLine, "started", START_TIMEOUT_SECONDS));
+      hello = await(firstLine);
       Object version = hello.get("version").value();
       Object protocol = hello.get("protocol").value();
       if (!Binary.VERSION.equals(version) || !PROTOCOL.equals(protocol)) {
@@ -134,7 +138,7 @@ final class BrokerProcess {
   /** Ends the process. Throws if it has not ended cleanly, or has ended before. */
   void stop() {
     boolean endedEarly = ended.isDone();
-    limit(ended, "stopped", STOP_TIMEOUT_SECONDS);
+    isStopping = true;
     try {
       child.getOutputStream().close();
     } catch (IOException closed) {
@@ -147,17 +151,24 @@ final class BrokerProcess {
     }
   }
 
-  /** Kills the process unless the work is done in time. */
-  private <T> CompletableFuture<T> limit(CompletableFuture<T> work, String what, int seconds) {
-    work.handle((result, error) -> true)
-        .completeOnTimeout(false, seconds, SECONDS)
-        .thenAccept(
-            isDone -> {
-              if (!isDone) {
-                kill("has not " + what + " in " + seconds + " s, and was killed");
-              }
-            });
-    return work;
+  /**
+   * A frozen process cannot time its waits out. Counting, unlike a clock, stands still at a
+   * breakpoint.
+   */
+  private void watch() {
+    try {
+      while (!child.waitFor(1, SECONDS)) {
+        int silent =
+            silentSeconds.updateAndGet(count -> pending.isEmpty() && !isStopping ? 0 : count + 1);
+        if (silent >= SILENCE_LIMIT_SECONDS) {
+          kill("has not responded for " + SILENCE_LIMIT_SECONDS + " s, and was killed");
+        } else if (silent > 0 && silent % PING_INTERVAL_SECONDS == 0) {
+          inThread("milena-ping", () -> send("scenarios", Map.of()));
+        }
+      }
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+    }
   }
 
   private void kill(String cause) {
@@ -196,7 +207,7 @@ final class BrokerProcess {
     int code = child.onExit().join().exitValue();
     logRead
         .exceptionally(error -> null)
-        .completeOnTimeout(null, STOP_TIMEOUT_SECONDS, SECONDS)
+        .completeOnTimeout(null, SILENCE_LIMIT_SECONDS, SECONDS)
         .join();
     ended.complete(
         binary + " " + (killCause == null ? "has ended with exit code " + code : killCause));
@@ -204,6 +215,7 @@ final class BrokerProcess {
   }
 
   private void receive(Json response) {
+    silentSeconds.set(0);
     Long id = (Long) response.map().remove("id");
     boolean hasFailed = Boolean.FALSE.equals(response.map().remove("ok"));
     ClusterException error =
