@@ -145,7 +145,7 @@ export class KafkaCluster implements AsyncDisposable {
     return (await this.#call("leaders", { topic })).partitions;
   }
 
-  /** Returns the leader, as soon as there is one. After `kill`, use `waitForLeader` with `otherThan`. */
+  /** Returns the leader, as soon as there is one. A killed broker does not count. */
   leader(topic: string, partition = 0): Promise<number> {
     return this.waitForLeader(topic, partition);
   }

@@ -11,7 +11,8 @@ const LOG_LINES = 30;
 const PING_INTERVAL_S = 10;
 const SILENCE_LIMIT_S = 60;
 const PARENT_PID = process.ppid;
-const IS_WORKER = process.connected && Boolean(process.env.VITEST_WORKER_ID ?? process.env.JEST_WORKER_ID);
+const { VITEST_WORKER_ID, JEST_WORKER_ID, MOCHA_WORKER_ID, NODE_TEST_CONTEXT } = process.env;
+const IS_WORKER = NODE_TEST_CONTEXT || (process.connected && (VITEST_WORKER_ID ?? JEST_WORKER_ID ?? MOCHA_WORKER_ID));
 // A test can replace the timers later.
 const { setInterval, clearInterval } = timers;
 
@@ -45,7 +46,7 @@ function findBinary(): string {
 }
 
 /**
- * The workers of Vitest and Jest do not notice that their runner was killed. A wait or a client would keep a worker
+ * The workers of test runners do not notice that their runner was killed. A wait or a client would keep a worker
  * running, and so its cluster. Jest hides the event `disconnect` from tests, so this polls.
  */
 function endWithTestRunner(): void {

@@ -5,15 +5,14 @@ import { type KafkaCluster, type KafkaOptions, startKafka } from "./index.js";
 export function kafkaTest(options?: KafkaOptions): TestAPI<{ kafka: KafkaCluster }> {
   return test.extend<{ kafka: KafkaCluster }>({
     kafka: async ({ task }, use) => {
-      const kafka = await startKafka(options);
+      await using kafka = await startKafka(options);
       await use(kafka);
       const error = task.result?.state === "fail" ? task.result.errors?.at(-1) : undefined;
-      if (error && !error.message.includes("The end of the brokers' log")) {
+      if (error && !String(error.message).includes("The end of the brokers' log")) {
         // Vitest's timeout of 5 s is shorter than that of a wait, and does not name the wait.
         const pending = kafka.pending().map((request) => `\nStill waiting for ${request}`);
         error.message += `${pending.join("")}\n\nThe end of the brokers' log:\n${kafka.log()}`;
       }
-      await kafka.stop();
     },
   });
 }

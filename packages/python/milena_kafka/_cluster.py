@@ -197,7 +197,7 @@ class KafkaCluster:
         return [parse(Partition, partition) for partition in self.request("leaders", topic=topic)["partitions"]]
 
     def leader(self, topic: str, partition: int = 0) -> int:
-        """Returns the leader, as soon as there is one. After `kill`, use `wait_for_leader(other_than=...)`."""
+        """Returns the leader, as soon as there is one. A killed broker does not count."""
         return self.wait_for_leader(topic, partition)
 
     def produce(self, topic: str, *records: NewRecord | bytes | str) -> list[Position]:

@@ -147,7 +147,7 @@ class BrokerProcess:
         """Ends the process. Raises an error if it has not ended cleanly, or has ended before."""
         if os.getpid() != self._owner:
             return
-        ended_early = self._ended is not None
+        ended_early = self._ended is not None or self._child.poll() is not None
         if not self._close():
             raise self.error(f"{self._binary} has not stopped in {STOP_TIMEOUT} s, and was killed")
         if ended_early or self._child.returncode != 0:

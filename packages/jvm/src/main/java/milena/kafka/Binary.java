@@ -15,7 +15,7 @@ import java.util.Locale;
 
 /** Finds the command {@code milena}, and unpacks it from the jar of this platform. */
 final class Binary {
-  static final String VERSION = resource("/milena/kafka/version.txt");
+  static final String VERSION = resource("milena/kafka/version.txt");
 
   private Binary() {}
 
@@ -25,7 +25,7 @@ final class Binary {
       return named;
     }
     String platform = platform();
-    String resources = "/milena-kafka/" + platform + "/";
+    String resources = "milena-kafka/" + platform + "/";
     String hash = resource(resources + "sha256");
     if (hash == null) {
       throw new ClusterException(
@@ -85,7 +85,7 @@ final class Binary {
   private static void unpack(String resource, Path binary) throws IOException {
     Path part = Files.createTempFile(Files.createDirectories(binary.getParent()), "part", null);
     try {
-      try (InputStream from = Binary.class.getResourceAsStream(resource);
+      try (InputStream from = Binary.class.getClassLoader().getResourceAsStream(resource);
           OutputStream to = Files.newOutputStream(part)) {
         from.transferTo(to);
       }
@@ -102,7 +102,7 @@ final class Binary {
   }
 
   private static String resource(String name) {
-    try (InputStream stream = Binary.class.getResourceAsStream(name)) {
+    try (InputStream stream = Binary.class.getClassLoader().getResourceAsStream(name)) {
       return stream == null ? null : new String(stream.readAllBytes(), UTF_8);
     } catch (IOException error) {
       throw new UncheckedIOException(error);

@@ -137,7 +137,7 @@ final class BrokerProcess {
 
   /** Ends the process. Throws if it has not ended cleanly, or has ended before. */
   void stop() {
-    boolean endedEarly = ended.isDone();
+    boolean endedEarly = !child.isAlive();
     isStopping = true;
     try {
       child.getOutputStream().close();

@@ -203,9 +203,7 @@ public final class KafkaCluster implements AutoCloseable {
             one -> new Partition(one.integer("leader"), one.list("isr", Json::integer)));
   }
 
-  /**
-   * Returns the leader, as soon as there is one. After a kill, use {@link #waitForLeaderOtherThan}.
-   */
+  /** Returns the leader, as soon as there is one. A killed broker does not count. */
   public int leader(String topic, int partition) {
     return waitForLeader(topic, partition, null, null, null);
   }

@@ -40,7 +40,7 @@ public final class KafkaExtension
 
   @Override
   public void afterEach(ExtensionContext context) {
-    ScopedCluster.explainFailure(context, cluster);
+    ScopedCluster.afterTest(context, cluster);
   }
 
   /**

@@ -3,7 +3,9 @@ package milena.kafka;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.time.Instant;
+import java.util.Arrays;
 import java.util.List;
+import java.util.Objects;
 
 /** A record in a topic. Its key and its value can be null. */
 public record KafkaRecord(
@@ -15,6 +17,18 @@ public record KafkaRecord(
     public String valueAsString() {
       return text(value);
     }
+
+    @Override
+    public boolean equals(Object other) {
+      return other instanceof Header that
+          && key.equals(that.key)
+          && Arrays.equals(value, that.value);
+    }
+
+    @Override
+    public int hashCode() {
+      return key.hashCode();
+    }
   }
 
   /** Returns the key as UTF-8, or null. */
@@ -25,6 +39,23 @@ public record KafkaRecord(
   /** Returns the value as UTF-8, or null. */
   public String valueAsString() {
     return text(value);
+  }
+
+  /** Compares the content of the arrays, which a record does not do by itself. */
+  @Override
+  public boolean equals(Object other) {
+    return other instanceof KafkaRecord that
+        && partition == that.partition
+        && offset == that.offset
+        && timestamp.equals(that.timestamp)
+        && Arrays.equals(key, that.key)
+        && Arrays.equals(value, that.value)
+        && headers.equals(that.headers);
+  }
+
+  @Override
+  public int hashCode() {
+    return Objects.hash(partition, offset, timestamp);
   }
 
   @Override

@@ -17,12 +17,17 @@ record ScopedCluster(KafkaCluster cluster)
     cluster.stop();
   }
 
-  /** Adds the end of the brokers' log to the error of a failed test. */
-  static void explainFailure(ExtensionContext context, KafkaCluster cluster) {
+  /**
+   * Adds the end of the brokers' log to the error of a failed test. Fails another test if the
+   * process has died.
+   */
+  static void afterTest(ExtensionContext context, KafkaCluster cluster) {
     Throwable error = context.getExecutionException().orElse(null);
-    if (error != null
-        && cluster.isRunning()
-        && !String.valueOf(error.getMessage()).contains(BrokerProcess.LOG_TITLE)) {
+    if (!cluster.isRunning()) {
+      return;
+    } else if (error == null) {
+      cluster.call("scenarios");
+    } else if (!String.valueOf(error.getMessage()).contains(BrokerProcess.LOG_TITLE)) {
       Throwable log = new ClusterException("process", BrokerProcess.LOG_TITLE + cluster.getLogs());
       log.setStackTrace(new StackTraceElement[0]);
       error.addSuppressed(log);

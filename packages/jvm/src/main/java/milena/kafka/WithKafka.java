@@ -11,8 +11,8 @@ import org.junit.jupiter.api.extension.ExtendWith;
 /**
  * Gives each test a new cluster, in its parameters and fields of the type {@link KafkaCluster}.
  *
- * <p>If the class has a static field of that type, all its tests share one cluster. A test method
- * with its own annotation always gets its own cluster.
+ * <p>If the class has a static field of that type, all its tests share one cluster. Otherwise, a
+ * test method can have its own annotation.
  */
 @Documented
 @Inherited

@@ -7,6 +7,7 @@ import java.util.Optional;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
+import org.junit.jupiter.api.extension.ExtensionConfigurationException;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolutionException;
@@ -35,16 +36,26 @@ final class WithKafkaExtension
   @Override
   public void beforeAll(ExtensionContext context) throws IllegalAccessException {
     for (Field field : fields(context.getRequiredTestClass(), true)) {
-      field.set(null, current(context).orElseGet(() -> start(context)));
+      KafkaCluster cluster = current(context).orElseGet(() -> start(context));
+      synchronized (field.getDeclaringClass()) {
+        if (field.get(null) instanceof KafkaCluster other
+            && other != cluster
+            && other.isRunning()) {
+          throw new ExtensionConfigurationException(
+              field
+                  + " has the cluster of another test class that runs now: declare the field in each class");
+        }
+        field.set(null, cluster);
+      }
     }
   }
 
   @Override
   public void beforeEach(ExtensionContext context) throws IllegalAccessException {
-    KafkaCluster cluster =
-        AnnotationSupport.isAnnotated(context.getElement(), WithKafka.class)
-            ? start(context)
-            : current(context).orElseGet(() -> start(context));
+    if (annotated(context) == context && !fields(context.getRequiredTestClass(), true).isEmpty()) {
+      throw misplacedAnnotation();
+    }
+    KafkaCluster cluster = current(context).orElseGet(() -> start(context));
     for (Object instance : context.getRequiredTestInstances().getAllInstances()) {
       for (Field field : fields(instance.getClass(), false)) {
         field.set(instance, cluster);
@@ -54,7 +65,7 @@ final class WithKafkaExtension
 
   @Override
   public void afterEach(ExtensionContext context) {
-    current(context).ifPresent(cluster -> ScopedCluster.explainFailure(context, cluster));
+    current(context).ifPresent(cluster -> ScopedCluster.afterTest(context, cluster));
   }
 
   @Override
@@ -77,12 +88,16 @@ final class WithKafkaExtension
    */
   private static Optional<KafkaCluster> current(ExtensionContext context) {
     return Optional.ofNullable(
-            context.getStore(ScopedCluster.NAMESPACE).get(options(context), ScopedCluster.class))
+            context
+                .getStore(ScopedCluster.NAMESPACE)
+                .get(annotated(context).getUniqueId(), ScopedCluster.class))
         .map(ScopedCluster::cluster);
   }
 
   private static KafkaCluster start(ExtensionContext context) {
-    WithKafka options = options(context);
+    ExtensionContext annotated = annotated(context);
+    WithKafka options =
+        AnnotationSupport.findAnnotation(annotated.getElement(), WithKafka.class).orElseThrow();
     KafkaCluster cluster =
         new KafkaCluster().withBrokers(options.brokers()).withPort(options.port());
     for (String topic : options.topics()) {
@@ -95,13 +110,22 @@ final class WithKafkaExtension
       cluster.secured();
     }
     cluster.withArgs(options.args()).start();
-    context.getStore(ScopedCluster.NAMESPACE).put(options, new ScopedCluster(cluster));
+    context
+        .getStore(ScopedCluster.NAMESPACE)
+        .put(annotated.getUniqueId(), new ScopedCluster(cluster));
     return cluster;
   }
 
-  private static WithKafka options(ExtensionContext context) {
-    return AnnotationSupport.findAnnotation(context.getElement(), WithKafka.class)
-        .orElseGet(() -> options(context.getParent().orElseThrow()));
+  /** Returns the innermost context with the annotation. */
+  private static ExtensionContext annotated(ExtensionContext context) {
+    return AnnotationSupport.isAnnotated(context.getElement(), WithKafka.class)
+        ? context
+        : annotated(context.getParent().orElseThrow(WithKafkaExtension::misplacedAnnotation));
+  }
+
+  private static ExtensionConfigurationException misplacedAnnotation() {
+    return new ExtensionConfigurationException(
+        "a static KafkaCluster is shared by all tests: put @WithKafka on the class, and on none of its methods");
   }
 
   /** A final field has a cluster that the test manages itself. */

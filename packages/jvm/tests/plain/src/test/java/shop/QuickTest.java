@@ -110,6 +110,7 @@ class QuickTest {
             .timestamp(Instant.ofEpochMilli(7));
     assertEquals(List.of(new KafkaCluster.Position(1, 0)), kafka.produce("bytes", written));
     KafkaRecord read = kafka.recordsWithUncommitted("bytes").get(0);
+    assertEquals(List.of(read), kafka.waitForRecords("bytes", 1));
     assertNull(read.key());
     assertArrayEquals(value, read.value());
     assertEquals(7, read.timestamp().toEpochMilli());
@@ -220,8 +221,26 @@ class QuickTest {
   @Test
   void deathFailsATestThatDoesNotNoticeIt() {
     Throwable error = run(Dying.class).getFailures().get(0).getException();
+    assertMatches("has ended with" + LOG, error);
+  }
+
+  @Test
+  void staticFieldWithAnotherClusterIsRefused() {
     assertMatches(
-        "has ended with" + LOG, error instanceof ClusterException ? error : error.getCause());
+        "on none of its methods", run(Misplaced.class).getFailures().get(0).getException());
+    try (KafkaCluster other = new KafkaCluster().withBrokers(1).start()) {
+      Misplaced.kafka = other;
+      assertMatches("another test class", run(Misplaced.class).getFailures().get(0).getException());
+    }
+  }
+
+  @WithKafka(brokers = 1)
+  static class Misplaced {
+    static KafkaCluster kafka;
+
+    @Test
+    @WithKafka(secured = true)
+    void wouldUseThePlainCluster() {}
   }
 
   @WithKafka(brokers = 1, topics = "orders:1")
@@ -269,7 +288,9 @@ class QuickTest {
   static class Dying {
     @Test
     void killsTheProcess(KafkaCluster kafka) {
-      ProcessHandle.of(kafka.pid()).orElseThrow().destroyForcibly();
+      ProcessHandle process = ProcessHandle.of(kafka.pid()).orElseThrow();
+      process.destroyForcibly();
+      process.onExit().join();
     }
   }
 
