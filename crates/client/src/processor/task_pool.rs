@@ -3,6 +3,7 @@
 //! `FuturesUnordered` allocates for each future, and cannot cancel a single one. Here, the next future reuses the memory of the last one.
 
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -154,6 +155,9 @@ impl<F: Future> TaskPool<F> {
     }
 
     pub(super) fn cancel(&mut self, index: usize) {
-        self.futures[index].set(None);
+        // The task's result is decided already. A panic of its destructors must not keep the others from their commit.
+        if catch_unwind(AssertUnwindSafe(|| self.futures[index].set(None))).is_err() {
+            tracing::warn!("a handler has panicked while it was dropped");
+        }
     }
 }

@@ -160,6 +160,14 @@ async fn processor_04_rebalance_and_shutdown_repeat_nothing() -> TestResult {
     Ok(())
 }
 
+struct PanicsWhenDropped;
+
+impl Drop for PanicsWhenDropped {
+    fn drop(&mut self) {
+        panic!("part of a test");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn processor_06_panic_and_timeout_are_failures_without_a_runtime() -> TestResult {
     let (broker, _dir) = broker(1).await?;
@@ -175,7 +183,10 @@ async fn processor_06_panic_and_timeout_are_failures_without_a_runtime() -> Test
             let count = calls.borrow().len();
             match count {
                 1 => Ok(()),
-                2 => pending().await,
+                2 => {
+                    let _guard = PanicsWhenDropped;
+                    pending().await
+                }
                 _ => panic!("part of a test"),
             }
         }));
