@@ -140,8 +140,8 @@ impl CommitFailure {
             (ErrorKind::UnknownTopic | ErrorKind::Closed, _) | (ErrorKind::CommitFailed, None) => {
                 Self::PartitionGone
             }
-            // The member joins again after these, and loses its partitions if it must.
-            (ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed, _)
+            // These may concern only an earlier membership. If not, the member loses its partitions, or its poll fails.
+            (ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed | ErrorKind::Fenced, _)
             | (_, Some(ErrorCode::GROUP_ID_NOT_FOUND)) => Self::Temporary,
             _ if error.is_retriable() => Self::Temporary,
             _ => Self::Permanent,

@@ -300,6 +300,14 @@ fn processor_04_unconfirmed_last_commit_is_the_error_of_a_shutdown() {
     assert_eq!((play.wait(), play.error().kind()), (COMMIT, ErrorKind::Timeout));
 }
 
+/// A static member can get this error for a delayed commit with its former member id.
+#[test]
+fn processor_04_fenced_commit_does_not_end_the_run() {
+    let mut play = Play::new(rules(), "");
+    play.scheduler.complete_commit(Err(Error::from_code(ErrorCode::FENCED_INSTANCE_ID)), play.now);
+    assert!(play.scheduler.wants_records(play.reader));
+}
+
 #[test]
 fn processor_05_lost_partition_is_cancelled_without_a_commit() {
     let mut play = Play::new(rules(), "aab");
