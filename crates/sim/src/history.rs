@@ -3,6 +3,7 @@
 mod archive;
 mod consumers;
 mod groups;
+mod processors;
 mod producers;
 mod programs;
 mod promises;
@@ -23,6 +24,7 @@ pub use consumers::{
     Partition, Point, Release, Step, fingerprint,
 };
 pub use groups::GroupHistory;
+pub use processors::{CallEnd, DEAD_LETTER_TOPIC, ProcessorRules, WorkMetrics, WorkStep, content_hash};
 pub use producers::{
     Content, Exchange, ExchangeKind, Failure, HeldMemory, Outcome, Overrun, ProducerHistory,
     ProducerPromises, ProducerWorld, Queued, Sent,

@@ -7,6 +7,7 @@ mod consumers;
 pub(crate) mod coordinator;
 mod faults;
 mod links;
+mod processors;
 pub(crate) mod producers;
 mod programs;
 mod share_groups;
@@ -30,6 +31,7 @@ pub use consumers::{
 };
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
+pub use processors::ProcessorPlan;
 pub use producers::{Habits, Placement, ProducerPlan, RecordKinds, SendStyle};
 pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;

@@ -18,6 +18,9 @@ pub mod liveness;
 mod markers;
 pub mod order;
 pub mod positions;
+pub mod processor;
+#[cfg(test)]
+mod processor_tests;
 #[cfg(test)]
 mod producer_tests;
 pub mod producers;
@@ -40,6 +43,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(acknowledged::check(history));
     violations.extend(consumed::check(history));
     violations.extend(positions::check(history));
+    violations.extend(processor::check(history));
     violations.extend(delayed::check(history));
     violations.extend(exactly_once::check(history));
     violations.extend(group::check(history));

@@ -45,7 +45,7 @@ struct Running {
 }
 
 /// Runs one program after the other.
-pub(super) async fn run(sim: Arc<Sim>, machine: u32, plan: ConsumerPlan) {
+pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
     let mut chance = sim.plan.swarm.chance(&format!("{}-machine", plan.name));
     let (until, is_member) = (sim.now() + sim.plan.faults_for, sim.plan.consumers.coordinator.is_some());
     let mut closes_last =
@@ -75,6 +75,9 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, plan: ConsumerPlan) {
         running.process.ended().await;
         // The end of the program also ends its other tasks, and a close in the background.
         running.process.crash();
+        if program.troubles.lock().needs_offset_reset {
+            plan.settings.set("auto.offset.reset", "earliest");
+        }
         program.with_state(|state| (state.topics.clear(), state.owned.clear(), state.served.clear()));
     }
 }

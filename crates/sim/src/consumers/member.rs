@@ -1,4 +1,4 @@
-//! A program with a member of the group. It reads with `poll`, with a stream, or with a task for each partition.
+//! A program with a member of the group. It reads with `poll`, with a stream, with a task for each partition, or with a processor.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::listener::Listener;
 use super::operator::Control;
+use super::processor;
 use super::program::{Program, partition_of, public};
 use super::reading::{ERROR_BACKOFF, LoopEnd, Order, Reading, Source};
 use crate::history::{NO_PARTITION, Release, Step};
@@ -28,7 +29,7 @@ pub(super) async fn run(
     cancelled: oneshot::Receiver<()>,
 ) {
     let mut builder = GroupConsumer::from_properties(program.properties());
-    if program.plan.style != ReadStyle::Readers {
+    if program.plan.style != ReadStyle::Readers && program.plan.processor.is_none() {
         builder = builder.rebalance_listener(Listener::new(&program));
     }
     let mut consumer = match builder.build() {
@@ -36,6 +37,9 @@ pub(super) async fn run(
         Err(error) => return program.note_error(&error),
     };
     subscribe(&program, &mut consumer, program.plan.topics);
+    if let Some(plan) = program.plan.processor {
+        return processor::run(&program, plan, consumer, orders, cancelled).await;
+    }
     let reading = Reading::start(&program, Control::Member(consumer.control()));
     if program.plan.style == ReadStyle::Readers {
         let mut partitions = consumer.into_partitions();

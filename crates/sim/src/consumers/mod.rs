@@ -1,6 +1,6 @@
 //! Programs that read with Milena's public API, alone or in a group.
 //!
-//! Start with `reading.rs`, the loop of all of them. `standalone.rs` and `member.rs` build their consumers and end them. A `Program`
+//! Start with `reading.rs`, the loop of all but those with a `processor`. `standalone.rs` and `member.rs` build their consumers and end them. A `Program`
 //! records each step for the checkers. Each machine runs one program after the other, and disturbs them.
 
 mod listener;
@@ -8,6 +8,7 @@ mod machine;
 mod member;
 mod memory;
 mod operator;
+mod processor;
 mod program;
 mod reading;
 mod settling;
@@ -45,6 +46,9 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
     }
     for (machine, plan) in sim.plan.consumer_ids().zip(&plan.machines) {
         tasks.spawn(machine::run(Arc::clone(sim), machine, plan.clone()));
+    }
+    if plan.machines.iter().filter_map(|machine| machine.processor).any(|plan| plan.has_dead_letters) {
+        tasks.spawn(processor::create_dead_letter_topic(Arc::clone(sim)));
     }
     if let Some(topic) = plan.side_topic {
         tasks.spawn(side_topic::fill(Arc::clone(sim), topic));

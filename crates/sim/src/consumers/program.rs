@@ -32,6 +32,8 @@ pub(super) struct Troubles {
     pub(super) fails: bool,
     /// How often the process has frozen or thawed.
     pub(super) freezes: u32,
+    /// Whether a processor has ended because it has no position, and auto.offset.reset is `none`.
+    pub(super) needs_offset_reset: bool,
 }
 
 /// A record, and the event in which a poll has returned it.

@@ -42,6 +42,12 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
     let consumers = history.consumers.consumers.iter();
     let consumers: Vec<_> =
         consumers.filter(|consumer| !consumer.topics.is_empty() && !is_refused(consumer)).collect();
+    if let Some(busy) = consumers.iter().find(|consumer| consumer.unfinished > 0) {
+        return Some(format!(
+            "never finished: the processor of c{} has {} records",
+            busy.machine, busy.unfinished
+        ));
+    }
     // Before KIP-814, a static leader that starts again is a follower. Then no member watches for new partitions (KAFKA-13435).
     let has_no_leader =
         history.group.has_reused_assignment() && sim.plan.swarm.choices().contains_key("versions/JoinGroup");

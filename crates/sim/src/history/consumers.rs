@@ -9,6 +9,8 @@ use milena::ErrorKind;
 use milena::consumer::StartAt;
 use milena_protocol::{ErrorCode, Uuid};
 
+use super::processors::{ProcessorRules, WorkStep};
+
 /// A topic's name and a partition's number.
 pub type Partition = (&'static str, i32);
 
@@ -149,6 +151,8 @@ pub enum Step {
     Alive(EventId),
     /// A request leaves the group.
     Leaves,
+    /// A step of a processor. For it, [`Handled`](Self::Handled) means that the record and all earlier ones are finished.
+    Work(WorkStep),
 }
 
 /// A step of a consumer.
@@ -188,6 +192,10 @@ pub struct ConsumerState {
     pub is_extreme: bool,
     /// The topics that it reads. Empty when it has ended.
     pub topics: Vec<&'static str>,
+    /// The settings of its processor, if it has one.
+    pub processor: Option<ProcessorRules>,
+    /// The number of records that its processor has polled and not finished.
+    pub unfinished: usize,
     /// Its partitions.
     pub owned: BTreeMap<Partition, Owned>,
     /// When its group has last refused it with an error.
@@ -220,7 +228,7 @@ impl ConsumerState {
     /// Whether only stored offsets count as handled.
     #[must_use]
     pub fn stores_offsets(&self) -> bool {
-        self.setting("enable.auto.offset.store") == Some("false")
+        self.setting("enable.auto.offset.store") == Some("false") || self.processor.is_some()
     }
 
     /// auto.offset.reset.

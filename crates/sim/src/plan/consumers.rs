@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::clients::{self, EXTREME};
 use super::consumer_settings::{CONSUMER, CONSUMER_EXTREME, GROUP_EXTREME};
 use super::coordinator::{CoordinatorPlan, remove_other_protocol};
+use super::processors::ProcessorPlan;
 use crate::swarm::{Drawn, Swarm};
 
 /// A second topic, for unequal subscriptions and for much data.
@@ -119,6 +120,8 @@ pub struct ConsumerPlan {
     pub extreme: Option<Drawn>,
     /// How the program gets its records.
     pub style: ReadStyle,
+    /// The processor that reads and commits for a member, instead of `style` and `commits`.
+    pub processor: Option<ProcessorPlan>,
     /// How a member commits.
     pub commits: CommitStyle,
     /// Whether another task handles the records after the next poll, and stores their offsets.
@@ -205,6 +208,7 @@ impl ConsumersPlan {
             settings: Drawn::default(),
             extreme: None,
             style: Poll,
+            processor: None,
             commits: Automatic,
             has_worker: false,
             is_prompt: false,
@@ -233,6 +237,9 @@ impl ConsumersPlan {
             }
             let stores = settings.get("enable.auto.offset.store") == Some("false");
             machine.has_worker = stores && machine.style != Readers && swarm.has(&choice("worker"), 60);
+            if swarm.has("processor", 25) && (index == 0 || swarm.has(&choice("processor"), 75)) {
+                machine.processor = Some(ProcessorPlan::draw(swarm, &name));
+            }
             if swarm.has(&choice("pattern"), 25) {
                 let by_broker = settings.get("group.protocol") == Some("consumer")
                     && swarm.has(&choice("broker-pattern"), 50);

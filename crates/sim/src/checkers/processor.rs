@@ -1,0 +1,494 @@
+//! Checks the promises of processors: commits, order and bounds, drains, attempts, dead letters and metrics.
+//!
+//! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all records at the end.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use milena::ErrorKind;
+use milena::processor::Order;
+use milena::record::RecordHeader;
+
+use crate::history::{
+    CallEnd, CommitResponse, ConsumerEvent, DEAD_LETTER_TOPIC, EventId, History, Partition, Point,
+    ProcessorRules, Step, WorkMetrics, WorkStep, content_hash, records_of,
+};
+use crate::sim::client_clock_ms;
+
+/// Timers count whole milliseconds.
+const SLACK: Duration = Duration::from_millis(10);
+const SHUTDOWN_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+const ADDED_HEADERS: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.count", "message"];
+
+pub(super) fn check(history: &History) -> Vec<String> {
+    let letters = dead_letters(history);
+    let (mut models, mut violations) = (BTreeMap::new(), Vec::new());
+    for (id, event) in history.consumers.events.iter().enumerate() {
+        let consumer = &history.consumers.consumers[event.consumer.0];
+        let Some(rules) = consumer.processor else { continue };
+        let model = models.entry(event.consumer).or_insert_with(|| Model::new(history, &letters, rules));
+        // One error causes many others.
+        if !model.has_violation
+            && let Err(what) = model.apply(id, event)
+        {
+            model.has_violation = true;
+            violations.push(format!("{what}: c{} {event:?}", consumer.machine));
+        }
+    }
+    violations
+}
+
+/// The timestamps of the dead letters that the cluster has stored, by the hash of their records and the first values of their added headers.
+type StoredLetters = BTreeMap<(u64, String), Vec<i64>>;
+
+fn dead_letters(history: &History) -> StoredLetters {
+    let mut letters = StoredLetters::new();
+    let batches = |id| history.archive.batches(id, 0).chain(history.archive.lost(id, 0));
+    for record in history.archive.topic_ids(DEAD_LETTER_TOPIC).flat_map(batches).flat_map(records_of) {
+        let headers: Vec<RecordHeader> = record.headers.iter().collect();
+        let (own, added) = headers.split_at(headers.len().saturating_sub(ADDED_HEADERS.len()));
+        let names = ADDED_HEADERS.iter().map(|name| format!("__dlq.errors.{name}"));
+        if names.eq(added.iter().map(|header| header.key.to_string())) {
+            let values = added[..5].iter().map(|header| header.value.as_deref().unwrap_or_default());
+            let values: Vec<_> = values.map(String::from_utf8_lossy).collect();
+            let content = content_hash(record.key.as_deref(), record.value.as_deref(), own);
+            letters.entry((content, values.join(" "))).or_default().push(record.timestamp);
+        }
+    }
+    letters
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Waiting,
+    RunningSince(Duration),
+    FailedAt(Duration),
+    /// It has used its attempts. A handler that was dropped at its timeout may have been dropped for another reason too.
+    Exhausted {
+        is_certain: bool,
+    },
+    /// A write of its dead letter has failed.
+    NotWritten,
+    Cancelled,
+    Finished,
+}
+
+struct Work {
+    returned: EventId,
+    point: Point,
+    /// None if it waits for no other record.
+    lane: Option<u64>,
+    bytes: usize,
+    queued_at: Duration,
+    first_started_at: Option<Duration>,
+    calls: u32,
+    progress: Progress,
+    /// Whether its offset was committable before the record came, as after a seek back. Such a commit may still be on its way.
+    is_covered: bool,
+}
+
+impl Work {
+    fn is_unfinished(&self) -> bool {
+        self.progress != Progress::Finished
+    }
+
+    fn is_running(&self) -> bool {
+        matches!(self.progress, Progress::RunningSince(_))
+    }
+}
+
+/// One partition, from the start of a reader to the start of the next one.
+#[derive(Default)]
+struct Tenure {
+    /// The records from the oldest unfinished one on.
+    window: VecDeque<Work>,
+    highest_started: Option<EventId>,
+    /// The offset before which all records are finished.
+    finished_until: Option<i64>,
+    /// The highest offset that a commit could have had.
+    covered_until: i64,
+    /// The highest commit, and the event before which the coordinator has accepted it.
+    accepted: Vec<(i64, EventId)>,
+    worked_at: Duration,
+    draining_since: Option<Duration>,
+    revoked_at: Option<Duration>,
+    /// Whether only the records up to `highest_started` may start.
+    is_limited: bool,
+    has_jumped: bool,
+    lost_at: Option<Duration>,
+    is_released: bool,
+}
+
+impl Tenure {
+    fn unfinished(&self) -> impl Iterator<Item = &Work> {
+        self.window.iter().filter(|work| work.is_unfinished())
+    }
+
+    /// Whether the bounds let a record wait for its handler.
+    fn is_admitted(&self, index: usize, rules: &ProcessorRules) -> bool {
+        let (mut bytes, mut of_keys) = (0, BTreeMap::new());
+        for work in self.window.range(..index).filter(|work| work.is_unfinished()) {
+            bytes += work.bytes;
+            if let Some(lane) = work.lane.filter(|_| rules.order == Order::ByKey) {
+                *of_keys.entry(lane).or_insert(0) += 1;
+            }
+        }
+        index < rules.waiting_records
+            && bytes < rules.waiting_bytes
+            && of_keys.values().all(|count| *count < rules.waiting_per_key)
+    }
+
+    fn is_first_of_lane(&self, index: usize) -> bool {
+        let lane = self.window[index].lane;
+        lane.is_none() || !self.window.range(..index).any(|work| work.lane == lane && work.is_unfinished())
+    }
+
+    fn finish(&mut self, index: usize) {
+        self.window[index].progress = Progress::Finished;
+        while let Some(work) = self.window.pop_front_if(|work| !work.is_unfinished()) {
+            self.finished_until = Some(work.point.offset + 1);
+            self.covered_until = self.covered_until.max(work.point.offset + 1);
+        }
+    }
+}
+
+/// What one processor must have done by now.
+struct Model<'a> {
+    history: &'a History,
+    letters: &'a StoredLetters,
+    rules: ProcessorRules,
+    tenures: BTreeMap<Partition, Tenure>,
+    /// The values that the metrics must have.
+    counts: WorkMetrics,
+    acknowledgements: usize,
+    /// The records that may end the run, and whether each must end it.
+    given_up: BTreeMap<(Partition, i64), bool>,
+    stepped_at: Duration,
+    is_stopping: bool,
+    is_aborted: bool,
+    has_violation: bool,
+}
+
+type Verdict = Result<(), &'static str>;
+
+fn ensure(is_true: bool, violation: &'static str) -> Verdict {
+    if is_true { Ok(()) } else { Err(violation) }
+}
+
+impl<'a> Model<'a> {
+    fn new(history: &'a History, letters: &'a StoredLetters, rules: ProcessorRules) -> Self {
+        Self {
+            history,
+            letters,
+            rules,
+            tenures: BTreeMap::new(),
+            counts: WorkMetrics::default(),
+            acknowledgements: 0,
+            given_up: BTreeMap::new(),
+            stepped_at: Duration::ZERO,
+            is_stopping: false,
+            is_aborted: false,
+            has_violation: false,
+        }
+    }
+
+    fn apply(&mut self, id: EventId, event: &ConsumerEvent) -> Verdict {
+        let &ConsumerEvent { at, partition, ref step, .. } = event;
+        let tenure = self.tenures.entry(partition).or_default();
+        match *step {
+            Step::GotReader => {
+                let draining_since = self.is_stopping.then_some(at);
+                *tenure = Tenure { covered_until: tenure.covered_until, draining_since, ..Tenure::default() };
+            }
+            // The partition was assigned again, and another member may have finished the records.
+            Step::LookedUp(point, _) => {
+                tenure.window.iter_mut().for_each(|work| work.is_covered = true);
+                tenure.covered_until = tenure.covered_until.max(point.offset);
+            }
+            Step::Sought(_) | Step::OutOfRange(_) => tenure.has_jumped = true,
+            Step::EpochEnd(_) => tenure.has_jumped |= self.history.has_lost_any(),
+            Step::Commit(point, response) => return self.commit(partition, point, response),
+            Step::Released(_) => return self.release(id, event),
+            Step::Work(WorkStep::Measured(metrics)) => return self.check_metrics(metrics, at),
+            Step::Work(step) => {
+                self.check_idle_time(at)?;
+                self.stepped_at = at;
+                return self.apply_work(id, event, step);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn apply_work(&mut self, id: EventId, event: &ConsumerEvent, step: WorkStep) -> Verdict {
+        let (rules, at, partition) = (self.rules, event.at, event.partition);
+        let tenure = self.tenures.entry(partition).or_default();
+        match step {
+            WorkStep::Polled => {
+                return ensure(tenure.is_admitted(tenure.window.len(), &rules), "polled beyond its bound");
+            }
+            WorkStep::Queued { key, bytes } => {
+                let Step::Returned(point) = self.history.consumers.events[id - 1].step else { return Ok(()) };
+                let lane = match rules.order {
+                    Order::ByKey => key,
+                    Order::ByPartition => Some(0),
+                    _ => None,
+                };
+                tenure.window.push_back(Work {
+                    returned: id - 1,
+                    point,
+                    lane,
+                    bytes,
+                    queued_at: at,
+                    first_started_at: None,
+                    calls: 0,
+                    progress: Progress::Waiting,
+                    is_covered: point.offset < tenure.covered_until,
+                });
+            }
+            WorkStep::Started(returned) => return self.start(event, returned),
+            WorkStep::Ended(returned, end) => return self.end(event, returned, end),
+            WorkStep::Acknowledged => self.acknowledgements += 1,
+            WorkStep::Written(returned, content) => return self.write(event, returned, Some(content)),
+            WorkStep::NotWritten(returned) => return self.write(event, returned, None),
+            WorkStep::Revoked => {
+                tenure.is_limited |= tenure.draining_since.is_none();
+                tenure.draining_since.get_or_insert(at);
+                tenure.revoked_at = Some(at);
+            }
+            WorkStep::Lost => {
+                tenure.lost_at = Some(at);
+                // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
+                let may_be_converted = self.history.group.protocols.len() > 1;
+                return ensure(
+                    !rules.is_healthy || may_be_converted,
+                    "lost a partition in a healthy cluster",
+                );
+            }
+            WorkStep::Shutdown | WorkStep::Stopping => {
+                self.is_stopping = true;
+                for tenure in self.tenures.values_mut().filter(|tenure| tenure.draining_since.is_none()) {
+                    // After the error of a poll, the records before it are finished too.
+                    (tenure.draining_since, tenure.is_limited) = (Some(at), step == WorkStep::Shutdown);
+                }
+            }
+            WorkStep::Aborted => self.is_aborted = true,
+            WorkStep::Completed => {
+                return ensure(
+                    !self.given_up.values().any(|must_end| *must_end),
+                    "skipped a failed record in silence",
+                );
+            }
+            WorkStep::GaveUp(offset) => {
+                return ensure(
+                    self.given_up.contains_key(&(partition, offset)),
+                    "gave up a record with attempts",
+                );
+            }
+            WorkStep::Measured(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the tenure of a record, and its index there.
+    fn find(
+        &mut self,
+        partition: Partition,
+        returned: EventId,
+    ) -> Result<(&mut Tenure, usize), &'static str> {
+        let tenure = self.tenures.entry(partition).or_default();
+        let index = tenure.window.binary_search_by_key(&returned, |work| work.returned).ok();
+        let index =
+            index.filter(|_| !tenure.is_released).ok_or("worked after the release of its partition")?;
+        tenure.worked_at = self.stepped_at;
+        Ok((tenure, index))
+    }
+
+    fn commit(&mut self, partition: Partition, point: Point, response: CommitResponse) -> Verdict {
+        let tenure = self.tenures.entry(partition).or_default();
+        // An offset without a topic id may be that of a new topic. `positions` follows these.
+        let is_of_topic = |work: &Work| {
+            self.history.deleted.is_empty()
+                || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id
+        };
+        let passes = |work: &Work| work.point.offset < point.offset && !work.is_covered && is_of_topic(work);
+        ensure(!tenure.unfinished().any(passes), "committed past an unfinished record")?;
+        tenure.covered_until = tenure.covered_until.max(point.offset);
+        if let CommitResponse::Accepted(before) = response {
+            tenure.accepted.push((point.offset, before));
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, event: &ConsumerEvent, returned: EventId) -> Verdict {
+        let rules = self.rules;
+        self.counts.in_work += 1;
+        ensure(self.counts.in_work <= rules.concurrency, "too many handlers")?;
+        let (tenure, index) = self.find(event.partition, returned)?;
+        ensure(tenure.lost_at.is_none(), "started after the loss of its partition")?;
+        ensure(tenure.is_first_of_lane(index), "started out of order")?;
+        ensure(tenure.is_admitted(index, &rules), "started beyond its bound")?;
+        ensure(
+            !tenure.is_limited || Some(returned) <= tenure.highest_started,
+            "started more work in a drain",
+        )?;
+        tenure.highest_started = tenure.highest_started.max(Some(returned));
+        let work = &mut tenure.window[index];
+        match std::mem::replace(&mut work.progress, Progress::RunningSince(event.at)) {
+            Progress::Waiting => work.first_started_at = Some(event.at),
+            Progress::FailedAt(at) => ensure(event.at >= at + rules.pause, "retried without its pause")?,
+            _ => return Err("called too often"),
+        }
+        work.calls += 1;
+        let is_retry = work.calls > 1;
+        self.counts.retries += usize::from(is_retry);
+        Ok(())
+    }
+
+    fn end(&mut self, event: &ConsumerEvent, returned: EventId, end: CallEnd) -> Verdict {
+        let (rules, at, is_aborted) = (self.rules, event.at, self.is_aborted);
+        self.counts.in_work -= 1;
+        let (tenure, index) = self.find(event.partition, returned)?;
+        let is_drain_over = tenure.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
+        let may_be_cancelled = is_aborted || tenure.lost_at.is_some() || is_drain_over;
+        let work = &mut tenure.window[index];
+        let Progress::RunningSince(since) = work.progress else { return Err("ended without a start") };
+        let timeout_at = rules.handler_timeout.map(|timeout| since + timeout);
+        ensure(rules.may_freeze || timeout_at.is_none_or(|due| at <= due + SLACK), "ran beyond its timeout")?;
+        work.progress = match end {
+            CallEnd::Succeeded => {
+                tenure.finish(index);
+                return Ok(());
+            }
+            CallEnd::Dropped if timeout_at.is_none_or(|due| at < due) => {
+                ensure(may_be_cancelled, "dropped a handler without a reason")?;
+                Progress::Cancelled
+            }
+            CallEnd::Failed | CallEnd::Dropped if work.calls < rules.attempts => Progress::FailedAt(at),
+            _ => Progress::Exhausted { is_certain: end != CallEnd::Dropped || !may_be_cancelled },
+        };
+        if let Progress::Exhausted { is_certain } = work.progress
+            && !rules.has_dead_letters
+        {
+            let offset = work.point.offset;
+            *self.given_up.entry((event.partition, offset)).or_default() |= is_certain;
+        }
+        Ok(())
+    }
+
+    /// `content` is None if the write has failed.
+    fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Verdict {
+        let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
+        let (tenure, index) = self.find(event.partition, returned)?;
+        let Work { point: Point { offset, .. }, calls, queued_at, progress, .. } = tenure.window[index];
+        let has_no_attempts = matches!(progress, Progress::Exhausted { .. } | Progress::NotWritten);
+        ensure(has_no_attempts, "wrote a dead letter for a record with attempts")?;
+        let Some(content) = content else {
+            tenure.window[index].progress = Progress::NotWritten;
+            self.given_up.entry((event.partition, offset)).or_default();
+            return Ok(());
+        };
+        tenure.finish(index);
+        self.counts.dead_letters += 1;
+        ensure(
+            self.counts.dead_letters <= self.acknowledgements,
+            "passed a dead letter without an acknowledgement",
+        )?;
+        let group = history.consumers.consumers[event.consumer.0].setting("group.id").unwrap_or_default();
+        let stored = letters.get(&(content, format!("{topic} {number} {offset} {group} {calls}")));
+        let new_times = client_clock_ms(queued_at) - 2..=client_clock_ms(event.at) + 2;
+        let is_stored = stored.is_some_and(|timestamps| timestamps.iter().any(|at| new_times.contains(at)));
+        ensure(is_stored, "the dead letter is missing, or has wrong content")
+    }
+
+    fn release(&mut self, id: EventId, event: &ConsumerEvent) -> Verdict {
+        let (history, rules, at) = (self.history, self.rules, event.at);
+        let tenure = self.tenures.entry(event.partition).or_default();
+        tenure.is_released = true;
+        ensure(!tenure.window.iter().any(Work::is_running), "released a partition with running handlers")?;
+        if tenure.lost_at.is_some() || self.is_aborted {
+            return ensure(tenure.lost_at.is_none_or(|lost_at| lost_at == at), "kept a lost partition");
+        }
+        let since = tenure.draining_since.ok_or("released a partition without a reason")?;
+        let deadline = since + rules.drain_timeout;
+        let commit_timeout =
+            if tenure.revoked_at.is_some() { rules.commit_timeout } else { SHUTDOWN_COMMIT_TIMEOUT };
+        let release_at = deadline.max(tenure.revoked_at.unwrap_or_default()) + commit_timeout;
+        ensure(rules.may_freeze || at <= release_at + SLACK, "drained beyond its deadline")?;
+        // A record that cannot be finished in time makes the later ones come again anyway.
+        let is_too_late = |work: &Work| match work.progress {
+            Progress::FailedAt(at) => at + rules.pause >= deadline,
+            Progress::Exhausted { .. } => !rules.has_dead_letters,
+            progress => progress == Progress::NotWritten,
+        };
+        let oldest = tenure.window.front().filter(|work| Some(work.returned) <= tenure.highest_started);
+        ensure(at >= deadline || oldest.is_none_or(is_too_late), "ended its drain with unfinished records")?;
+        let machine = history.consumers.consumers[event.consumer.0].machine;
+        // A broker may be too old for the commits of a member. `positions` checks that error.
+        let is_refusal = |later: &ConsumerEvent| {
+            later.consumer == event.consumer && matches!(later.step, Step::Failed(ErrorKind::Unsupported, ..))
+        };
+        let is_disturbed = tenure.has_jumped
+            || history.consumers.has_old_brokers && history.consumers.events[id..].iter().any(is_refusal)
+            || !history.deleted.is_empty()
+            || history.injected_errors.iter().any(|(client, ..)| *client == machine);
+        let is_committed =
+            |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);
+        let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;
+        ensure(
+            is_disturbed || has_waited || tenure.finished_until.is_none_or(is_committed),
+            "released a partition without its commit",
+        )
+    }
+
+    /// Checks that no record could have started since the last step. After a fault, the consumer may hold its records back.
+    fn check_idle_time(&self, at: Duration) -> Verdict {
+        let rules = &self.rules;
+        if !rules.is_healthy || at <= self.stepped_at + SLACK || self.counts.in_work >= rules.concurrency {
+            return Ok(());
+        }
+        let is_due = |work: &Work| match work.progress {
+            Progress::FailedAt(failed_at) => at > failed_at + rules.pause + SLACK,
+            progress => progress == Progress::Waiting,
+        };
+        let is_ready = |tenure: &Tenure, index| {
+            is_due(&tenure.window[index])
+                && tenure.is_first_of_lane(index)
+                && tenure.is_admitted(index, rules)
+        };
+        let mut reading =
+            self.tenures.values().filter(|tenure| tenure.draining_since.is_none() && !self.is_aborted);
+        let has_ready = |tenure: &Tenure| {
+            (0..tenure.window.len().min(rules.waiting_records)).any(|index| is_ready(tenure, index))
+        };
+        ensure(!reading.any(has_ready), "held up a record whose key is free")
+    }
+
+    fn check_metrics(&self, measured: WorkMetrics, at: Duration) -> Verdict {
+        // The metrics are those at the end of the last turn.
+        if at <= self.stepped_at || self.rules.may_freeze {
+            return Ok(());
+        }
+        let counted = |of: WorkMetrics| (of.in_work, of.retries, of.dead_letters);
+        ensure(counted(measured) == counted(self.counts), "wrong counts in the metrics")?;
+        let tenures = || self.tenures.values().filter(|tenure| !tenure.is_released);
+        let waiting = tenures().flat_map(Tenure::unfinished).count() - self.counts.in_work;
+        let is_all_admitted = |tenure: &Tenure| {
+            tenure.draining_since.is_none()
+                && tenure.is_admitted(tenure.window.len().saturating_sub(1), &self.rules)
+        };
+        let is_right =
+            measured.waiting == waiting || measured.waiting < waiting && !tenures().all(is_all_admitted);
+        ensure(is_right, "wrong number of waiting records in the metrics")?;
+        let age = |of: fn(&Work) -> Option<Duration>| {
+            tenures()
+                .flat_map(Tenure::unfinished)
+                .filter_map(of)
+                .min()
+                .map_or(Duration::ZERO, |first| at - first)
+        };
+        let ages = age(|work| work.first_started_at).saturating_sub(SLACK)
+            ..=age(|work| Some(work.queued_at)) + SLACK;
+        ensure(ages.contains(&measured.oldest_age), "wrong age in the metrics")
+    }
+}

@@ -1,0 +1,115 @@
+//! Tests the checker of processors with short histories, each with one mistake.
+
+use std::time::Duration;
+
+use milena::processor::Order;
+
+use super::processor;
+use crate::history::WorkStep::{
+    Acknowledged, Completed, Ended, GaveUp, Lost, Polled, Revoked, Started, Written,
+};
+use crate::history::{
+    CallEnd, CommitResponse, ConsumerId, ConsumerState, History, Point, ProcessorRules, Release, Step,
+    WorkMetrics, WorkStep,
+};
+
+/// The events of three records. The first two have the same key.
+const RECORDS: [usize; 3] = [1, 3, 5];
+
+/// Returns the mistake in a history in which a processor has polled the records. Each step has its time in milliseconds.
+fn mistake(is_healthy: bool, steps: &[(u64, Step)]) -> Option<String> {
+    let second = Duration::from_secs(1);
+    let rules = ProcessorRules {
+        order: Order::ByKey,
+        concurrency: 2,
+        attempts: 2,
+        pause: second,
+        handler_timeout: None,
+        waiting_records: 3,
+        waiting_per_key: 3,
+        waiting_bytes: 100,
+        has_dead_letters: false,
+        drain_timeout: second,
+        commit_timeout: second,
+        is_healthy,
+        may_freeze: false,
+    };
+    let mut history = History::default();
+    history.consumers.consumers.push(ConsumerState { processor: Some(rules), ..ConsumerState::default() });
+    let record = |(offset, key)| {
+        [Step::Returned(Point::anywhere(offset)), Step::Work(WorkStep::Queued { key, bytes: 1 })]
+    };
+    let start = [Step::GotReader]
+        .into_iter()
+        .chain([(0, Some(1)), (1, Some(1)), (2, None)].into_iter().flat_map(record));
+    for (millis, step) in start.map(|step| (0, step)).chain(steps.iter().cloned()) {
+        history.consumers.push(Duration::from_millis(millis), ConsumerId(0), ("orders", 0), step);
+    }
+    processor::check(&history).pop().and_then(|violation| Some(violation.split_once(':')?.0.to_owned()))
+}
+
+#[test]
+fn each_broken_promise_is_found() {
+    let [first, second, third] = RECORDS;
+    let work = |step| (0, Step::Work(step));
+    let call = |record, end| vec![work(Started(record)), work(Ended(record, end))];
+    let commit = |offset| vec![(0, Step::Commit(Point::anywhere(offset), CommitResponse::Accepted(0)))];
+    let (done, refused) = (|record| call(record, CallEnd::Succeeded), call(first, CallEnd::Refused));
+    let (revoked, released) = (vec![work(Revoked)], |millis| vec![(millis, Step::Released(Release::Lost))]);
+    let measured = |metrics| vec![(5, Step::Work(WorkStep::Measured(metrics)))];
+    let waiting = WorkMetrics { waiting: 3, ..WorkMetrics::default() };
+    let cases = [
+        (
+            "",
+            vec![
+                measured(waiting),
+                done(third),
+                revoked.clone(),
+                done(first),
+                done(second),
+                commit(3),
+                released(0),
+            ],
+        ),
+        ("committed past an unfinished record", vec![done(first), done(third), commit(3)]),
+        ("started out of order", vec![done(second)]),
+        ("polled beyond its bound", vec![vec![work(Polled)]]),
+        ("started more work in a drain", vec![done(first), revoked.clone(), done(third)]),
+        ("ended its drain with unfinished records", vec![done(third), revoked.clone(), released(0)]),
+        ("released a partition without its commit", vec![done(first), revoked.clone(), released(0)]),
+        ("drained beyond its deadline", vec![revoked.clone(), released(3_000)]),
+        (
+            "released a partition with running handlers",
+            vec![vec![work(Started(first)), work(Lost)], released(0)],
+        ),
+        ("kept a lost partition", vec![vec![work(Lost)], released(1)]),
+        ("dropped a handler without a reason", vec![call(first, CallEnd::Dropped)]),
+        ("retried without its pause", vec![call(first, CallEnd::Failed), done(first)]),
+        ("called too often", vec![refused.clone(), done(first)]),
+        ("skipped a failed record in silence", vec![refused.clone(), vec![work(Completed)]]),
+        ("gave up a record with attempts", vec![call(first, CallEnd::Failed), vec![work(GaveUp(0))]]),
+        (
+            "passed a dead letter without an acknowledgement",
+            vec![refused.clone(), vec![work(Written(first, 0))]],
+        ),
+        (
+            "the dead letter is missing, or has wrong content",
+            vec![refused, vec![work(Acknowledged), work(Written(first, 0))]],
+        ),
+        ("wrong counts in the metrics", vec![measured(WorkMetrics { retries: 1, ..waiting })]),
+        ("wrong number of waiting records in the metrics", vec![measured(WorkMetrics::default())]),
+        (
+            "wrong age in the metrics",
+            vec![measured(WorkMetrics { oldest_age: Duration::from_secs(1), ..waiting })],
+        ),
+    ];
+    for (expected, steps) in cases {
+        assert_eq!(mistake(false, &steps.concat()).unwrap_or_default(), expected);
+    }
+    for (expected, step) in [
+        ("held up a record whose key is free", (500, Step::Work(Started(first)))),
+        ("lost a partition in a healthy cluster", work(Lost)),
+    ] {
+        assert_eq!(mistake(true, &[step]).as_deref(), Some(expected));
+    }
+}

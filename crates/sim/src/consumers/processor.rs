@@ -1,0 +1,351 @@
+//! A member that runs a processor. Its handlers are slow, fail and panic, and record each step for `checkers/processor.rs`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena::consumer::GroupControl;
+use milena::processor::observer::{ProcessorEvent, ProcessorObserver};
+use milena::processor::{Backoff, HandlerError, Processor};
+use milena::producer::{ProducerInterceptor, RecordInfo, RecordMetadata};
+use milena::{
+    ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Result, TopicPartition,
+};
+use parking_lot::Mutex;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use super::operator::Control;
+use super::program::{Polled, Program, error_partition, partition_of};
+use super::reading::Order;
+use crate::history::{
+    CallEnd, DEAD_LETTER_TOPIC, EventId, NO_PARTITION, Partition, ProcessorRules, Release, Step, WorkMetrics,
+    WorkStep, content_hash,
+};
+use crate::operator::topics;
+use crate::plan::{Habit, ProcessorPlan, ms, secs};
+use crate::sim::{Phase, Sim};
+use crate::swarm::Drawn;
+use crate::{note, process};
+
+/// The time until a program that has failed starts again. Meanwhile, the error explains why it has no partitions.
+const RESTART_PAUSE: Duration = Duration::from_secs(7);
+
+pub(super) async fn create_dead_letter_topic(sim: Arc<Sim>) {
+    let mut settings = Drawn::default();
+    for (name, value) in
+        [("cleanup.policy", "delete"), ("min.insync.replicas", "1"), ("message.timestamp.type", "CreateTime")]
+    {
+        settings.set(name, value);
+    }
+    // The first dead letters may have to wait for their topic.
+    sleep(secs(sim.plan.swarm.pick("dead-letter-topic-delay", &[0, 0, 6]))).await;
+    // A cluster that has lost all its data needs the topic again.
+    loop {
+        topics::create(&sim, DEAD_LETTER_TOPIC, 1, &settings, Instant::now() + secs(10)).await;
+        sleep(secs(1)).await;
+    }
+}
+
+/// The records of each partition from the oldest unfinished one on, and whether each is finished.
+type Windows = BTreeMap<Partition, VecDeque<(Polled, bool)>>;
+
+struct Service {
+    program: Arc<Program>,
+    plan: ProcessorPlan,
+    windows: Mutex<Windows>,
+    has_reported_stop: Mutex<bool>,
+}
+
+/// Runs until it is stopped or cancelled, or the processor returns an error.
+pub(super) async fn run(
+    program: &Arc<Program>,
+    plan: ProcessorPlan,
+    consumer: GroupConsumer,
+    mut orders: UnboundedReceiver<Order>,
+    cancelled: oneshot::Receiver<()>,
+) {
+    process::spawn(Control::Member(consumer.control()).operate(Arc::clone(program)));
+    let measuring = process::spawn(measure(Arc::clone(program), consumer.control()));
+    let (windows, has_reported_stop) = Default::default();
+    let service = Arc::new(Service { program: Arc::clone(program), plan, windows, has_reported_stop });
+    let processor = match service.configure(consumer) {
+        Ok(processor) => processor,
+        Err(error) => return program.note_error(&error),
+    };
+    let mut calm_since = None;
+    let shutdown = async {
+        let mut order = orders.recv().await;
+        while matches!(order, Some(Order::LookUp | Order::Resubscribe)) {
+            order = orders.recv().await;
+        }
+        program.with_state(|state| state.topics.clear());
+        calm_since = Some(service.record(NO_PARTITION, WorkStep::Shutdown))
+            .filter(|_| order == Some(Order::StopCalmly));
+    };
+    let abort = async {
+        let _any = cancelled.await;
+        service.record(NO_PARTITION, WorkStep::Aborted);
+    };
+    let result = tokio::select! {
+        biased;
+        () = abort => None,
+        result = processor.run_until(shutdown, |record| service.handle(record)) => Some(result),
+    };
+    measuring.abort();
+    match result {
+        Some(Ok(())) => {
+            service.record(NO_PARTITION, WorkStep::Completed);
+            if let Some(called) = calm_since.filter(|_| program.settings.get("group.instance.id").is_none()) {
+                program.record(NO_PARTITION, Step::Closed { called });
+            }
+        }
+        Some(Err(error)) => {
+            service.note_error(&error, calm_since.is_some());
+            sleep(RESTART_PAUSE).await;
+        }
+        // The consumer closes in the background, until the process ends.
+        None => sleep(program.up_to(secs(1))).await,
+    }
+}
+
+async fn measure(program: Arc<Program>, control: GroupControl) {
+    while program.sim.phase() == Phase::Running {
+        sleep(ms(1) + program.up_to(secs(4))).await;
+        let metrics = control.metrics();
+        let value = |name| metrics.get(name).unwrap_or_default();
+        let measured = WorkMetrics {
+            in_work: value("records-in-work") as usize,
+            waiting: value("records-waiting") as usize,
+            retries: value("retries-total") as usize,
+            dead_letters: value("dead-letters-total") as usize,
+            oldest_age: Duration::from_secs_f64(value("oldest-record-age-ms") / 1e3),
+        };
+        program.record(NO_PARTITION, Step::Work(WorkStep::Measured(measured)));
+    }
+}
+
+struct Acknowledgements(Arc<Program>);
+
+impl std::fmt::Debug for Acknowledgements {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Acknowledgements")
+    }
+}
+
+impl ProducerInterceptor for Acknowledgements {
+    fn on_acknowledgement(&self, _: &RecordInfo<'_>, outcome: Result<&RecordMetadata, &Error>) {
+        if outcome.is_ok() {
+            self.0.record(NO_PARTITION, Step::Work(WorkStep::Acknowledged));
+        }
+    }
+}
+
+/// A call of the handler. It records its end when it is dropped.
+struct Call<'a> {
+    service: &'a Service,
+    partition: Partition,
+    returned: EventId,
+    end: CallEnd,
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        // The tasks of a crashed process are dropped after the history was taken.
+        if self.service.program.sim.phase() != Phase::Over {
+            self.service.record(self.partition, WorkStep::Ended(self.returned, self.end));
+            if self.end == CallEnd::Succeeded {
+                self.service.finish(self.partition, self.returned);
+            }
+        }
+    }
+}
+
+impl Service {
+    fn record(&self, partition: Partition, step: WorkStep) -> EventId {
+        self.program.record(partition, Step::Work(step))
+    }
+
+    fn max_poll_interval(&self) -> Duration {
+        ms(self.program.settings.number("max.poll.interval.ms").unwrap_or(300_000).unsigned_abs())
+    }
+
+    fn configure(self: &Arc<Self>, consumer: GroupConsumer) -> Result<Processor> {
+        let Self { program, plan, .. } = &**self;
+        let is_extreme = program.with_state(|state| state.is_extreme);
+        let rules = ProcessorRules {
+            order: plan.order,
+            concurrency: plan.concurrency,
+            attempts: plan.attempts,
+            pause: plan.pause,
+            handler_timeout: plan.handler_timeout,
+            waiting_records: plan.waiting_records,
+            waiting_per_key: plan.waiting_per_key,
+            waiting_bytes: plan.waiting_bytes,
+            has_dead_letters: plan.has_dead_letters,
+            drain_timeout: (self.max_poll_interval() / 3).min(secs(10)) * plan.drain_percent / 100,
+            commit_timeout: (self.max_poll_interval() / 6).min(secs(10)),
+            is_healthy: !program.sim.plan.has_faults && !is_extreme,
+            may_freeze: program.sim.plan.consumers.has(Habit::Freezes),
+        };
+        program.with_state(|state| state.processor = Some(rules));
+        let observer = Arc::clone(self);
+        let mut processor = consumer
+            .process(plan.order)
+            .concurrency(plan.concurrency)
+            .retry(Backoff::exponential(plan.pause).max_pause(plan.pause).attempts(plan.attempts))
+            .max_waiting_records(plan.waiting_records)
+            .max_waiting_per_key(plan.waiting_per_key)
+            .max_waiting_bytes(plan.waiting_bytes)
+            .drain_timeout(rules.drain_timeout)
+            .observer(ProcessorObserver(Some(Arc::new(move |event| observer.observe(event)))));
+        if let Some(timeout) = plan.handler_timeout {
+            processor = processor.handler_timeout(timeout);
+        }
+        if plan.has_dead_letters {
+            let producer = Producer::builder(program.sim.plan.bootstrap())
+                .set("allow.auto.create.topics", "false")
+                .set("request.timeout.ms", "3000")
+                .delivery_timeout(secs(4))
+                .max_block(secs(2))
+                .interceptor(Acknowledgements(Arc::clone(program)));
+            processor = processor.dead_letter(&producer.build()?, DEAD_LETTER_TOPIC);
+        }
+        Ok(processor)
+    }
+
+    fn observe(&self, event: ProcessorEvent<'_>) {
+        let own = |partition: &TopicPartition| partition_of(&partition.topic, partition.partition);
+        match event {
+            ProcessorEvent::Assigned(partition) => self.program.begin(own(partition), Step::GotReader),
+            ProcessorEvent::Polled(records) => self.receive(records),
+            ProcessorEvent::Written(record, is_written) => self.note_write(record, is_written),
+            ProcessorEvent::Revoked(partition) => {
+                self.record(own(partition), WorkStep::Revoked);
+            }
+            ProcessorEvent::Lost(partition) => {
+                self.program.sim.visit("a processor lost a partition");
+                self.record(own(partition), WorkStep::Lost);
+            }
+            ProcessorEvent::Stopping if !std::mem::replace(&mut *self.has_reported_stop.lock(), true) => {
+                self.record(NO_PARTITION, WorkStep::Stopping);
+            }
+            ProcessorEvent::Stopping => {}
+            ProcessorEvent::Released(partition) if self.program.sim.phase() != Phase::Over => {
+                let window = self.windows.lock().remove(&own(partition)).unwrap_or_default();
+                if window.iter().any(|(_, is_finished)| *is_finished) {
+                    self.program.sim.visit("a processor gave up finished records");
+                }
+                self.program.with_state(|state| state.unfinished -= window.len());
+                self.program.release(own(partition), Release::Lost);
+            }
+            ProcessorEvent::Released(_) => {}
+        }
+    }
+
+    fn receive(&self, records: &mut ConsumerRecords) {
+        let partition = partition_of(&records.topic, records.partition);
+        self.record(partition, WorkStep::Polled);
+        // The records share this copy of the name. Its address tells them from the same records in another poll.
+        records.topic = Arc::from(&*records.topic);
+        for record in records.iter().flatten() {
+            let key = record.key.as_deref().map(|key| content_hash(Some(key), None, &[]));
+            let parts = [&record.key, &record.value].into_iter().flatten();
+            let bytes = parts.map(bytes::Bytes::len).sum::<usize>() + record.headers.encoded_len();
+            let polled = self.program.receive(record);
+            self.record(partition, WorkStep::Queued { key, bytes });
+            self.windows.lock().entry(partition).or_default().push_back((polled, false));
+            self.program.with_state(|state| state.unfinished += 1);
+        }
+    }
+
+    /// Returns the partition of a record, and the event in which it was returned.
+    fn find(&self, record: &ConsumerRecord) -> Option<(Partition, EventId)> {
+        let partition = partition_of(&record.topic, record.partition);
+        let is_same = |known: &ConsumerRecord| {
+            known.offset == record.offset && Arc::ptr_eq(&known.topic, &record.topic)
+        };
+        let windows = self.windows.lock();
+        let found =
+            windows.get(&partition).and_then(|window| window.iter().find(|((known, _), _)| is_same(known)));
+        if found.is_none() {
+            self.program.report(&format!(
+                "worked on a record that does not wait, at {} of {partition:?}",
+                record.offset
+            ));
+        }
+        found.map(|((_, returned), _)| (partition, *returned))
+    }
+
+    fn finish(&self, partition: Partition, returned: EventId) {
+        let mut windows = self.windows.lock();
+        let window = windows.entry(partition).or_default();
+        if let Some((_, is_finished)) = window.iter_mut().find(|((_, known), _)| *known == returned) {
+            *is_finished = true;
+        }
+        while let Some((polled, _)) = window.pop_front_if(|(_, is_finished)| *is_finished) {
+            self.program.finish(&polled);
+            self.program.with_state(|state| state.unfinished -= 1);
+        }
+    }
+
+    fn note_write(&self, record: &ConsumerRecord, is_written: bool) {
+        let Some((partition, returned)) = self.find(record) else { return };
+        if is_written {
+            self.program.sim.visit("a processor wrote a dead letter");
+            let headers: Vec<_> = record.headers.iter().collect();
+            let content = content_hash(record.key.as_deref(), record.value.as_deref(), &headers);
+            self.record(partition, WorkStep::Written(returned, content));
+            self.finish(partition, returned);
+        } else {
+            self.program.sim.visit("a processor could not write a dead letter");
+            self.record(partition, WorkStep::NotWritten(returned));
+        }
+    }
+
+    async fn handle(&self, record: ConsumerRecord) -> Result<(), HandlerError> {
+        let Self { program, plan, .. } = self;
+        let Some((partition, returned)) = self.find(&record) else { return Ok(()) };
+        self.record(partition, WorkStep::Started(returned));
+        let mut call = Call { service: self, partition, returned, end: CallEnd::Dropped };
+        let is_running = program.sim.phase() == Phase::Running;
+        if is_running && !plan.work_time.is_zero() {
+            sleep(program.up_to(plan.work_time)).await;
+        }
+        let is_troubled = is_running && program.chance().below(1_000) < plan.trouble_per_mille;
+        let trouble = is_troubled.then(|| program.chance().below(10));
+        if trouble == Some(0) {
+            sleep(program.up_to(self.max_poll_interval().min(secs(20)) * 2)).await;
+        }
+        call.end = match (program.work().await, trouble) {
+            (true, None | Some(0)) => CallEnd::Succeeded,
+            (_, Some(1 | 2)) => CallEnd::Refused,
+            _ => CallEnd::Failed,
+        };
+        match call.end {
+            CallEnd::Succeeded => Ok(()),
+            CallEnd::Refused => Err(HandlerError::permanent("the record is invalid")),
+            // Unlike `panic!`, this does not call the hook that reports panics as errors of the run.
+            _ if trouble == Some(3) => std::panic::resume_unwind(Box::new("the handler has a bug")),
+            _ => Err("the database is busy".into()),
+        }
+    }
+
+    fn note_error(&self, error: &Error, is_calm: bool) {
+        let program = &self.program;
+        note!(program.sim.trace, "c{} ends: {error}", program.machine);
+        match (error_partition(error), error.offset()) {
+            (Some(partition), Some(offset)) if error.to_string().starts_with("the record at offset") => {
+                program.sim.visit("a record ended a processor");
+                self.record(partition, WorkStep::GaveUp(offset));
+            }
+            _ if error.kind() == ErrorKind::Timeout && error.code().is_none() && !is_calm => {
+                program.sim.visit("a processor could not commit at its end");
+            }
+            _ => program.note_error(error),
+        }
+        let has_no_position = matches!(error.kind(), ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated);
+        program.troubles.lock().needs_offset_reset = has_no_position;
+    }
+}

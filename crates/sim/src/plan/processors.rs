@@ -1,0 +1,60 @@
+//! [`ProcessorPlan`]: the settings and the handler of a member that runs a processor.
+
+use std::time::Duration;
+
+use milena::processor::Order;
+
+use crate::swarm::Swarm;
+
+/// A member that runs a processor.
+#[derive(Debug, Clone, Copy)]
+pub struct ProcessorPlan {
+    /// Which records run one after the other.
+    pub order: Order,
+    /// The most handlers at a time.
+    pub concurrency: usize,
+    /// The calls for a record.
+    pub attempts: u32,
+    /// The pause before each retry.
+    pub pause: Duration,
+    /// The time after which a handler is dropped.
+    pub handler_timeout: Option<Duration>,
+    /// The bound on the waiting records of a partition.
+    pub waiting_records: usize,
+    /// The bound on those of one key.
+    pub waiting_per_key: usize,
+    /// The bound on their bytes.
+    pub waiting_bytes: usize,
+    /// Whether it has a dead-letter topic.
+    pub has_dead_letters: bool,
+    /// Its drain timeout, in percent of the longest one that is allowed.
+    pub drain_percent: u32,
+    /// The longest time of a usual handler.
+    pub work_time: Duration,
+    /// The share of the calls that fail, panic, or take longer than max.poll.interval.ms, in tenths of a percent.
+    pub trouble_per_mille: u64,
+}
+
+impl ProcessorPlan {
+    /// Draws the processor of the member `name`.
+    pub(super) fn draw(swarm: &Swarm, name: &str) -> Self {
+        let choice = |what: &str| format!("{name}-{what}");
+        let millis = |what: &str, values: &[u64]| Duration::from_millis(swarm.pick(&choice(what), values));
+        Self {
+            order: swarm
+                .pick(&choice("order"), &[Order::ByKey, Order::ByKey, Order::ByPartition, Order::Unordered]),
+            concurrency: swarm.pick(&choice("concurrency"), &[100, 1, 2, 8]),
+            attempts: swarm.pick(&choice("attempts"), &[4, 1, 2, u32::MAX]),
+            pause: millis("retry-pause", &[100, 1, 20, 3_000]),
+            handler_timeout: Some(millis("handler-timeout", &[0, 0, 50, 2_000]))
+                .filter(|time| !time.is_zero()),
+            waiting_records: swarm.pick(&choice("waiting-records"), &[1_000, 1, 5, 30, 30]),
+            waiting_per_key: swarm.pick(&choice("waiting-per-key"), &[100, 100, 1, 3]),
+            waiting_bytes: swarm.pick(&choice("waiting-bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
+            has_dead_letters: swarm.has(&choice("dead-letters"), 70),
+            drain_percent: swarm.pick(&choice("drain-percent"), &[100, 100, 20, 0]),
+            work_time: millis("work-time", &[0, 5, 60, 60, 600]),
+            trouble_per_mille: swarm.pick(&choice("troubles"), &[0, 5, 30, 200]),
+        }
+    }
+}
