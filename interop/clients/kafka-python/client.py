@@ -3,13 +3,15 @@
 client.py produce BOOTSTRAP TOPIC: each line of the input is a number; it goes to partition number % 3, and once it is acknowledged,
 "acked PARTITION OFFSET NUMBER" is printed.
 client.py consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input ends, and commits.
+client.py trace BOOTSTRAP INPUT OUTPUT: with OpenTelemetry's instrumentation, sends a record to INPUT, and reads one from OUTPUT. Prints
+"TRACE SPAN PARENT" for both spans.
 """
 
 import os
 import sys
 import threading
 
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 
 def say(*words):
@@ -81,5 +83,25 @@ def consume(bootstrap, topic, group):
     consumer.close(autocommit=False)
 
 
+def trace(bootstrap, input_topic, output_topic):
+    from opentelemetry.instrumentation.kafka import KafkaInstrumentor
+    from opentelemetry.sdk.trace import SpanProcessor, TracerProvider
+
+    class Printer(SpanProcessor):
+        def on_end(self, span):
+            say(f"{span.context.trace_id:032x}", f"{span.context.span_id:016x}", f"{span.parent.span_id if span.parent else 0:016x}")
+
+    provider = TracerProvider()
+    provider.add_span_processor(Printer())
+    KafkaInstrumentor().instrument(tracer_provider=provider)
+    producer = KafkaProducer(bootstrap_servers=bootstrap)
+    producer.send(input_topic, key=b"ada", value=b"10", headers=[("own", b"1")]).get(timeout=300)
+    producer.close()
+    consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="earliest")
+    consumer.assign([TopicPartition(output_topic, 0)])
+    next(consumer)
+    consumer.close()
+
+
 if __name__ == "__main__":
-    {"produce": produce, "consume": consume}[sys.argv[1]](*sys.argv[2:])
+    {"produce": produce, "consume": consume, "trace": trace}[sys.argv[1]](*sys.argv[2:])

@@ -7,6 +7,7 @@ mod kcat;
 mod offsets_topic;
 mod segments;
 mod share_groups;
+mod traces;
 mod transactions;
 
 use anyhow::Result;
