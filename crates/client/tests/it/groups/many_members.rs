@@ -112,3 +112,31 @@ async fn consumer_54_fifty_members_move_little_and_repeat_nothing() -> TestResul
     assert_eq!(rebalance(&[("group.protocol", "consumer")]).await?, ([4, 4], (0..1_200).collect()));
     Ok(())
 }
+
+/// Two members join between two heartbeats of the classic member.
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_75_classic_member_of_a_kip_848_group_may_skip_epochs() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    let mut others = tokio::task::JoinSet::new();
+    let mut join = || {
+        let mut other = member(&broker).set("group.protocol", "consumer").build()?;
+        other.subscribe(["other"])?;
+        let control = other.control();
+        others.spawn(async move { other.poll().await });
+        Ok::<_, milena::Error>(control)
+    };
+    let first = join()?;
+    wait_until(|| first.group_metadata().generation > 0).await?;
+    let classic = member(&broker).set("partition.assignment.strategy", "cooperative-sticky");
+    let mut classic = classic.set("heartbeat.interval.ms", "500").build()?;
+    classic.subscribe(["t"])?;
+    let mut partitions = classic.into_partitions();
+    let reader = partitions.next().await?.ok_or("closed")?;
+    let (control, before) = (partitions.control(), partitions.control().group_metadata().generation);
+    join()?;
+    join()?;
+    wait_until(|| control.group_metadata().generation >= before + 2).await?;
+    assert!(tokio::time::timeout(Duration::ZERO, reader.lost()).await.is_err(), "the partition is lost");
+    broker.shutdown().await?;
+    Ok(())
+}

@@ -185,7 +185,9 @@ impl ClassicMembership {
 
     fn handle_join(&mut self, response: JoinGroupResponse, turn: &mut ConsumerTurn<'_>) {
         let member = &mut turn.state.group.member;
-        let has_missed_generation = response.generation_id > member.generation.saturating_add(1);
+        // A KIP-848 group has no leader, and its generations are member epochs. They can jump, and the member still has its partitions.
+        let has_missed_generation =
+            response.generation_id > member.generation.saturating_add(1) && !response.leader.is_empty();
         member.member_id.clone_from(&response.member_id);
         self.last_generation = Some(response.generation_id);
         // The coordinator keeps a static member that does not join in time, and the leader may give its partitions away. With this
