@@ -270,7 +270,8 @@ impl Processor {
             waiting_limit,
             dead_letter_topic: self.dead_letters.as_ref().map(|topic| Arc::clone(&topic.name)),
             drain_timeout,
-            commit_timeout: COMMIT_TIMEOUT.min(config.max_poll_interval / COMMIT_SHARE),
+            commit_timeout: COMMIT_TIMEOUT,
+            revoked_commit_timeout: COMMIT_TIMEOUT.min(config.max_poll_interval / COMMIT_SHARE),
             commit_interval: (!config.auto_commit).then_some(config.auto_commit_interval),
         })
     }

@@ -84,7 +84,7 @@ impl OffsetTracker {
             let mut record = None;
             match self.window.admit(|admitted| record = Some(admitted)) {
                 Ok(place) => {
-                    records.extend(record.zip(place.map(|place| Ticket { tracker_id: self.id, place })))
+                    records.extend(record.zip(place.map(|place| Ticket { tracker_id: self.id, place })));
                 }
                 Err(error) => self.error = Some(error),
             }

@@ -79,8 +79,9 @@ pub(super) struct Rules {
     pub(super) waiting_limit: WaitingLimit,
     pub(super) dead_letter_topic: Option<Arc<str>>,
     pub(super) drain_timeout: Duration,
-    /// How long a drained partition waits for its commit.
+    /// How long a drained partition waits for its commit, and how long if a rebalance waits for that.
     pub(super) commit_timeout: Duration,
+    pub(super) revoked_commit_timeout: Duration,
     /// None if the consumer commits automatically.
     pub(super) commit_interval: Option<Duration>,
 }

@@ -219,7 +219,11 @@ impl Scheduler {
     /// Notes that a rebalance waits for a partition.
     pub(super) fn revoke(&mut self, reader: ReaderId, now: Instant) {
         self.begin_drain(reader, |work| work.started_until, now);
-        self.work(reader).into_iter().for_each(|work| work.is_revoked = true);
+        let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
+        work.is_revoked = true;
+        if let WorkPhase::Committing { deadline, .. } = &mut work.phase {
+            *deadline = (now + self.rules.revoked_commit_timeout).min(*deadline);
+        }
     }
 
     /// Notes that a partition may have another owner.
@@ -234,7 +238,7 @@ impl Scheduler {
     pub(super) fn stop(&mut self, result: Result<()>, now: Instant) {
         match (&self.ending, result) {
             (Some(Err(_)), Err(error)) => {
-                tracing::warn!(%error, "the processor has another error while it stops")
+                tracing::warn!(%error, "the processor has another error while it stops");
             }
             (Some(Err(_)), Ok(())) => {}
             (_, result) => self.ending = Some(result),
@@ -499,17 +503,16 @@ impl Scheduler {
                     let offset = work.window.oldest().map(|job| job.record.offset);
                     tracing::warn!(%partition, offset, "a record is not finished in time: it comes again, with all later ones");
                 }
-                let deadline = now + self.rules.commit_timeout;
+                let Rules { commit_timeout, revoked_commit_timeout, .. } = self.rules;
+                let deadline = now + if work.is_revoked { revoked_commit_timeout } else { commit_timeout };
                 work.phase = WorkPhase::Committing { send_at: Instant::FAR_FUTURE, deadline };
                 self.cancel_work(reader);
                 self.actions.push_back(Action::CommitLast(reader));
             }
             WorkPhase::Committing { deadline, .. } if now >= deadline => {
                 work.phase = WorkPhase::Done;
-                let text = format!(
-                    "the last commit of {partition} has timed out after {:?}",
-                    self.rules.commit_timeout
-                );
+                let text =
+                    format!("the coordinator has not confirmed the last commit of {partition} in time");
                 let error = Error::new(ErrorKind::Timeout, Fault::Environment, text).at(partition);
                 if work.is_revoked {
                     tracing::warn!(%error, "finished records may come again");
@@ -554,7 +557,7 @@ impl Scheduler {
                 work.phase = WorkPhase::Committing { send_at: now + COMMIT_BACKOFF, deadline }
             }
             CommitFailure::PartitionGone => {
-                tracing::warn!(%error, "the last commit of a partition has failed")
+                tracing::warn!(%error, "the last commit of a partition has failed");
             }
             CommitFailure::Permanent => self.stop(Err(error), now),
         }

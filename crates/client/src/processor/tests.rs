@@ -27,7 +27,8 @@ fn rules() -> Rules {
         waiting_limit: LIMIT,
         dead_letter_topic: None,
         drain_timeout: DRAIN,
-        commit_timeout: COMMIT,
+        commit_timeout: COMMIT * 2,
+        revoked_commit_timeout: COMMIT,
         commit_interval: None,
     }
 }
@@ -297,7 +298,7 @@ fn processor_04_unconfirmed_last_commit_is_the_error_of_a_shutdown() {
     play.scheduler.stop(Ok(()), play.now);
     play.succeed(&[0]);
     assert!(play.scheduler.result().is_none());
-    assert_eq!((play.wait(), play.error().kind()), (COMMIT, ErrorKind::Timeout));
+    assert_eq!((play.wait(), play.error().kind()), (COMMIT * 2, ErrorKind::Timeout));
 }
 
 /// A static member can get this error for a delayed commit with its former member id.
