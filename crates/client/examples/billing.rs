@@ -7,13 +7,15 @@
 //! ```
 //!
 //! Without `commit=after-work`, it commits automatically and does not wait for its invoices, so a crash can lose some. With
-//! `commit=transaction`, it writes each invoice exactly once. `producer.NAME=VALUE` and `consumer.NAME=VALUE` are settings.
+//! `commit=transaction`, it writes each invoice exactly once. With `commit=processor`, a processor does the work.
+//! `producer.NAME=VALUE` and `consumer.NAME=VALUE` are settings.
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::fmt::Arguments;
 use std::time::{Duration, SystemTime};
 
 use milena::consumer::IsolationLevel;
+use milena::processor::Order;
 use milena::producer::{TransactSession, TransactionOutcome};
 use milena::{Consumer, ConsumerRecord, Delivery, ErrorKind, GroupConsumer, Producer, Record};
 use tokio::task::JoinSet;
@@ -40,6 +42,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     match commit.as_str() {
         "auto" => bill(consumer.build()?, producer.build()?, false, stop).await?,
         "after-work" => bill(consumer.auto_commit(false).build()?, producer.build()?, true, stop).await?,
+        "processor" => bill_concurrently(consumer.build()?, producer.build()?, stop).await?,
         "transaction" => {
             let mut consumer =
                 consumer.isolation_level(IsolationLevel::ReadCommitted).auto_commit(false).build()?;
@@ -47,7 +50,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             let producer = producer.transactional("billing").build().await?;
             bill_exactly_once(TransactSession::new(consumer, producer)?, stop).await?;
         }
-        _ => return Err("commit must be auto, after-work or transaction".into()),
+        _ => return Err("commit must be auto, after-work, processor or transaction".into()),
     }
     note(format_args!("closed"));
     Ok(())
@@ -90,6 +93,19 @@ async fn bill(
     producer.close(CLOSE_TIMEOUT).await?;
     consumer.mark_handled();
     Ok(consumer.close(CLOSE_TIMEOUT).await?)
+}
+
+async fn bill_concurrently(
+    mut consumer: GroupConsumer,
+    producer: Producer,
+    stop: impl Future,
+) -> milena::Result<()> {
+    consumer.subscribe(["orders"])?;
+    let run = consumer.process(Order::ByKey).run_until(stop, async |order| {
+        let delivery = producer.send(invoice_for(&order)).await?;
+        Ok(note_result(key_of(&order), delivery).await?)
+    });
+    run.await
 }
 
 async fn bill_exactly_once(mut session: TransactSession, stop: impl Future) -> milena::Result<()> {
