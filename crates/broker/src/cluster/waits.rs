@@ -133,7 +133,7 @@ impl GroupWait<'_> {
         self
     }
 
-    /// Waits until the group has exactly this number of members, and no rebalance is in progress.
+    /// Waits until the group has exactly this number of members, and no rebalance is in progress. It must exist, also for 0.
     pub fn members(mut self, count: usize) -> Self {
         self.members = Some(count);
         self
@@ -149,7 +149,7 @@ impl GroupWait<'_> {
         let group = self.cluster.group(&self.group).await?;
         let is_stable = group.state == "Stable";
         let has_members = match self.members {
-            Some(count) => group.members.len() == count && (is_stable || count == 0),
+            Some(count) => group.members.len() == count && (is_stable || group.state == "Empty"),
             None => is_stable || self.is_caught_up,
         };
         if has_members && (!self.is_caught_up || group.is_caught_up()) {

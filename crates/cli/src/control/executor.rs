@@ -86,7 +86,10 @@ impl Executor {
             Command::Restart { .. }
             | Command::Resume { .. }
             | Command::Join { .. }
-            | Command::Heal { .. } => self.remedy(cluster, &command).await.map(|()| json!({})),
+            | Command::Heal { .. } => {
+                self.remedy(cluster, &command).await?;
+                self.restart_due_brokers().await.map(|()| json!({}))
+            }
             Command::WaitForLeader { topic, partition, other_than, in_sync, timeout_ms } => {
                 wait_for_leader(cluster, &topic, partition, other_than, in_sync, timeout(timeout_ms)).await
             }
@@ -125,8 +128,16 @@ impl Executor {
     }
 
     async fn end_fault(&self, handle: u64) -> Result<(), ControlError> {
-        let Some(remedy) = self.journal.lock().end(handle)? else { return Ok(()) };
+        let Some(remedy) = self.journal.lock().end(handle)? else { return self.restart_due_brokers().await };
         self.remedy(&*self.cluster()?, &remedy).await
+    }
+
+    async fn restart_due_brokers(&self) -> Result<(), ControlError> {
+        let restarts = self.journal.lock().take_due_restarts();
+        for restart in restarts {
+            self.remedy(&*self.cluster()?, &restart).await?;
+        }
+        Ok(())
     }
 
     async fn remedy(&self, cluster: &EmbeddedCluster, command: &Command) -> Result<(), ControlError> {

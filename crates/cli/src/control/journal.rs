@@ -11,6 +11,8 @@ const MAX_ACTIVE: usize = 1000;
 struct JournalEntry {
     fault: ReportedFault,
     guard: Option<FaultGuard>,
+    /// Whether this kill or stop was ended while its broker could not start.
+    awaits_restart: bool,
 }
 
 impl JournalEntry {
@@ -59,7 +61,7 @@ impl FaultJournal {
         self.last_handle += 1;
         let fault =
             ReportedFault { fault: self.last_handle, command, began_at, ended_at: None, for_ms, hits: None };
-        self.entries.push(JournalEntry { fault, guard });
+        self.entries.push(JournalEntry { fault, guard, awaits_restart: false });
         self.last_handle
     }
 
@@ -77,6 +79,12 @@ impl FaultJournal {
         let Some(fault) = active().find(|fault| fault.fault == handle) else { return Ok(None) };
         let is_alone = active().filter(|other| other.command == fault.command).count() == 1;
         match fault.command {
+            Command::Kill { broker } | Command::Stop { broker } if self.is_in_black_hole(broker) => {
+                for entry in &mut self.entries {
+                    entry.awaits_restart |= entry.fault.fault == handle;
+                }
+                Ok(None)
+            }
             Command::Kill { broker } | Command::Stop { broker } => Ok(Some(Command::Restart { broker })),
             Command::Pause { broker } if is_alone => Ok(Some(Command::Resume { broker })),
             Command::Play { .. } => Err(ControlError::failed("a scenario ends by itself: wait for it")),
@@ -85,6 +93,29 @@ impl FaultJournal {
                 Ok(None)
             }
         }
+    }
+
+    fn is_in_black_hole(&self, broker: i32) -> bool {
+        self.entries
+            .iter()
+            .any(|entry| entry.is_active() && entry.fault.command == Command::BlackHole { broker })
+    }
+
+    /// Returns the restarts that have waited for the end of a black hole.
+    pub(super) fn take_due_restarts(&mut self) -> Vec<Command> {
+        let mut restarts = Vec::new();
+        for index in 0..self.entries.len() {
+            let entry = &self.entries[index];
+            if let Some(broker) = entry.fault.command.broker()
+                && entry.awaits_restart
+                && entry.is_active()
+                && !self.is_in_black_hole(broker)
+            {
+                self.entries[index].awaits_restart = false;
+                restarts.push(Command::Restart { broker });
+            }
+        }
+        restarts
     }
 
     pub(super) fn mark_ended(&mut self, handle: u64) {

@@ -287,7 +287,9 @@ fn control_06_handle_ends_only_its_fault() {
         json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "timeout_ms": LONG_MS });
     assert_ne!(cluster.ok(&any_leader)["leader"], leader);
     assert_ne!(cluster.ok(&wait(&leader, 2))["leader"], leader);
+    let black_hole = cluster.ok(&json!({ "command": "black-hole", "broker": leader }));
     cluster.ok(&end(&kill));
+    cluster.ok(&end(&black_hole));
     cluster.ok(&wait(&json!(null), 3));
 
     let intercept = json!({ "command": "intercept", "api": "Produce", "action": "error=NOT_ENOUGH_REPLICAS", "times": 2 });
