@@ -18,7 +18,7 @@ use crate::consumer::group::{GroupControl, PartitionReader, Partitions};
 use crate::error::Result;
 
 /// A turn polls woken tasks, and then starts new ones. Each half has these limits, so that neither hides the other, or a revocation.
-const POLLS_MAX: usize = 60;
+const POLLS_MAX: usize = 120;
 const POLL_TIME_MAX: Duration = Duration::from_millis(5);
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;

@@ -487,7 +487,10 @@ impl Scheduler {
     fn store_and_poll(&mut self, reader: ReaderId) {
         let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
         self.actions.extend(work.window.take_advance().map(|position| Action::Store(reader, position)));
-        let wants_records = work.phase == WorkPhase::Reading && work.has_room(self.rules.waiting_limit);
+        // More records would only wait, and a large queue does not fit into the CPU's cache.
+        let is_busy = self.queues.fresh.len() + self.queues.unblocked.len() > self.rules.concurrency;
+        let wants_records =
+            !is_busy && work.phase == WorkPhase::Reading && work.has_room(self.rules.waiting_limit);
         if wants_records && !work.window.has_polled() && !std::mem::replace(&mut work.is_polling, true) {
             self.actions.push_back(Action::Poll(reader));
         }

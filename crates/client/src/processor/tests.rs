@@ -224,6 +224,14 @@ fn processor_03_partition_pauses_at_each_bound() {
 }
 
 #[test]
+fn processor_03_partition_is_not_polled_while_enough_records_are_ready() {
+    let mut play = Play::new(Rules { concurrency: 1, ..rules() }, "abcd");
+    assert!(!play.scheduler.wants_records(play.reader));
+    play.succeed(&[0, 1]);
+    assert!(play.scheduler.wants_records(play.reader));
+}
+
+#[test]
 fn processor_03_hot_key_keeps_the_drain_short() {
     let mut play = Play::new(rules(), "abacadaeafag");
     assert_eq!(play.running(), [0, 1, 3, 5], "offset 6 is the fourth record of its key");
