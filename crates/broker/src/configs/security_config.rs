@@ -177,7 +177,11 @@ impl SecurityConfig {
             ));
         }
         for ((owner, name), value) in &self.settings {
-            if asks_for_nothing(name, value.expose().trim()) {
+            let all_listeners =
+                || listeners.iter().copied().chain(declared.of_controller.iter().map(String::as_str));
+            // An unknown listener may be a typing error.
+            let is_known = |owner: &String| all_listeners().any(|known| known.eq_ignore_ascii_case(owner));
+            if asks_for_nothing(name, value.expose().trim()) && owner.as_ref().is_none_or(is_known) {
                 continue;
             }
             let is_for_tls = name.starts_with("ssl.");
@@ -186,12 +190,7 @@ impl SecurityConfig {
                 owner.as_ref().is_none_or(|owner| *owner == listener.to_uppercase())
                     && if is_for_tls { protocol.has_tls() } else { protocol.has_sasl() }
             };
-            if !listeners
-                .iter()
-                .copied()
-                .chain(declared.of_controller.iter().map(String::as_str))
-                .any(uses_it)
-            {
+            if !all_listeners().any(uses_it) {
                 let named = owner.as_ref().map(|owner| format!(" named {owner}")).unwrap_or_default();
                 let layer = if is_for_tls { "TLS" } else { "SASL" };
                 return invalid(format!(
