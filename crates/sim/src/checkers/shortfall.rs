@@ -70,7 +70,7 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
             }
             // Kafka's producer fails too as soon as enough batches are ready for one request.
             Some(Outcome::Failed(failure))
-                if failure.maybe_written
+                if matches!(failure.kind, ErrorKind::Timeout | ErrorKind::Unreachable)
                     && conditions.get(&id.producer).is_some_and(|of| !of.fits_connection) =>
             {
                 false
