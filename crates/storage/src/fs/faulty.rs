@@ -299,12 +299,19 @@ impl FileSystem for FaultyFileSystem {
         self.before_change(FsOperation::SyncDir, dir)?;
         self.inner.sync_dir(dir)?;
         let mut state = self.state.lock();
-        let (now, later) =
-            std::mem::take(&mut state.pending).into_iter().partition(|pending| pending.is_in(dir));
-        state.pending = later;
-        let now: Vec<NameOperation> = now;
-        for operation in &now {
-            state.durable.apply(operation);
+        let DiskState { pending, durable, .. } = &mut *state;
+        for operation in std::mem::take(pending) {
+            if !operation.is_in(dir) {
+                pending.push(operation);
+                continue;
+            }
+            // Earlier changes belong to the directory that goes, and not to a later one with its name.
+            if let NameOperation::Rename(gone, _) | NameOperation::Remove(gone) = &operation {
+                for earlier in pending.extract_if(.., |earlier| earlier.is_in(gone)) {
+                    durable.apply(&earlier);
+                }
+            }
+            durable.apply(&operation);
         }
         Ok(())
     }

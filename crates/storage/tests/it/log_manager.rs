@@ -511,6 +511,23 @@ fn new_log_knows_its_topic_after_a_power_cut() {
     assert!(text(&fs, "data/orders.v-1-0/partition.metadata").contains(&TOPIC_ID.to_string()));
 }
 
+#[test]
+fn power_cut_gives_a_new_log_no_records_of_a_deleted_one() {
+    for seed in 0..40 {
+        let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());
+        let fs: SharedFileSystem = Arc::new(faulty.clone());
+        let (first, name) = (manager(&fs, Path::new("data")).unwrap(), TopicPartition::new("orders.v-1", 0));
+        fill(&first, 1);
+        first.delete(&name).unwrap();
+        first.get_or_create(&name, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
+        fs.sync_dir(Path::new("data")).unwrap();
+        drop(first);
+        faulty.restart(CrashPlan::Torn(seed)).unwrap();
+        let log = manager(&fs, Path::new("data")).unwrap().get(&name).unwrap();
+        assert_eq!(log.reader().log_end_offset(), 0, "seed {seed}");
+    }
+}
+
 /// Removing a large file takes long. Producers must not wait for it.
 #[test]
 fn retention_waits_for_the_disk_with_the_log_unlocked() {
