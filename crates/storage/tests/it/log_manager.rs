@@ -516,8 +516,12 @@ fn power_cut_gives_a_new_log_no_records_of_a_deleted_one() {
     for seed in 0..40 {
         let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());
         let fs: SharedFileSystem = Arc::new(faulty.clone());
-        let (first, name) = (manager(&fs, Path::new("data")).unwrap(), TopicPartition::new("orders.v-1", 0));
-        fill(&first, 1);
+        let options = LogManagerOptions { fsync: FsyncPolicy::Os, ..manager_options(1) };
+        let first = LogManager::open(fs.clone(), Path::new("data"), options, |_| LogConfig::default(), NOW);
+        let (first, name) = (first.unwrap(), TopicPartition::new("orders.v-1", 0));
+        for _ in 0..10 {
+            fill(&first, 1);
+        }
         first.delete(&name).unwrap();
         first.get_or_create(&name, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
         fs.sync_dir(Path::new("data")).unwrap();
