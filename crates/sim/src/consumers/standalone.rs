@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use milena::Consumer;
 use milena::consumer::StartAt;
+use milena::{Consumer, TopicPartition};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 
@@ -13,6 +13,8 @@ use super::reading::{LoopEnd, Order, Reading, Source};
 use crate::history::{Release, Step};
 use crate::plan::{ReadStyle, TOPIC, secs};
 use crate::sim::Phase;
+
+type AssignedStarts = Vec<(TopicPartition, StartAt)>;
 
 /// Runs until it is stopped, cancelled, or a handler fails.
 pub(super) async fn run(
@@ -25,18 +27,27 @@ pub(super) async fn run(
         Err(error) => return program.note_error(&error),
     };
     let reading = Reading::start(&program, Control::Standalone(consumer.control()));
-    assign(&reading, &mut consumer, |_| StartAt::Offset(0));
+    let assigned = assign(&reading, &mut consumer, |_| StartAt::Offset(0));
     tokio::select! {
         biased;
         _ = cancelled => {}
-        () = read(&reading, &mut consumer, &mut orders) => {}
+        () = read(&reading, &mut consumer, assigned, &mut orders) => {}
     }
     program.within("close", secs(5), consumer.close()).await;
 }
 
-async fn read(reading: &Reading, consumer: &mut Consumer, orders: &mut UnboundedReceiver<Order>) {
+async fn read(
+    reading: &Reading,
+    consumer: &mut Consumer,
+    mut assigned: AssignedStarts,
+    orders: &mut UnboundedReceiver<Order>,
+) {
     let program = &reading.program;
     loop {
+        // The same assignment again must change nothing, also for a partition that has failed (consumer_05).
+        if let Err(error) = consumer.assign(assigned.iter().cloned()) {
+            program.note_error(&error);
+        }
         let source = match program.plan.style {
             ReadStyle::Stream => Source::ConsumerStream(consumer.stream()),
             _ => Source::Consumer(consumer),
@@ -44,7 +55,7 @@ async fn read(reading: &Reading, consumer: &mut Consumer, orders: &mut Unbounded
         match reading.run(source, Some(orders)).await {
             LoopEnd::NewStream => {}
             LoopEnd::Ordered(Order::Resubscribe) => {
-                assign(reading, consumer, |position| program.random_start(position));
+                assigned = assign(reading, consumer, |position| program.random_start(position));
             }
             // Each one may wait for a deleted partition until its timeout.
             LoopEnd::Ordered(Order::LookUp) if program.sim.phase() != Phase::Running => {}
@@ -67,7 +78,11 @@ async fn read(reading: &Reading, consumer: &mut Consumer, orders: &mut Unbounded
 }
 
 /// Assigns all partitions that the topics can have. `start` gets the position until now.
-fn assign(reading: &Reading, consumer: &mut Consumer, start: impl Fn(Option<i64>) -> StartAt) {
+fn assign(
+    reading: &Reading,
+    consumer: &mut Consumer,
+    start: impl Fn(Option<i64>) -> StartAt,
+) -> AssignedStarts {
     let Reading { program, control, .. } = reading;
     let plan = &program.sim.plan;
     let count = |topic| {
@@ -81,15 +96,15 @@ fn assign(reading: &Reading, consumer: &mut Consumer, start: impl Fn(Option<i64>
         program.plan.topics.iter().flat_map(|topic| (0..count(*topic)).map(|partition| (*topic, partition)));
     let starts: Vec<_> =
         partitions.map(|partition| (partition, start(control.position(partition)))).collect();
+    let assigned: AssignedStarts = starts.iter().map(|(of, start)| (public(*of), *start)).collect();
     // A partition that stays with the same start would continue at its position.
-    let assigned = consumer
-        .assign([])
-        .and_then(|()| consumer.assign(starts.iter().map(|(of, start)| (public(*of), *start))));
-    if let Err(error) = assigned {
-        return program.note_error(&error);
+    if let Err(error) = consumer.assign([]).and_then(|()| consumer.assign(assigned.iter().cloned())) {
+        program.note_error(&error);
+        return Vec::new();
     }
     for (partition, start) in starts {
         program.release(partition, Release::Dropped);
         program.begin(partition, Step::Assigned(start));
     }
+    assigned
 }
