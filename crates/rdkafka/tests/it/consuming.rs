@@ -79,6 +79,21 @@ fn rdkafka_15_seek_and_pause_take_effect_at_once() {
 }
 
 #[test]
+fn consumer_05_added_partition_restarts_no_stopped_one() {
+    let cluster = TestCluster::new(1, 2);
+    cluster.fill(2, 1, 1);
+    let consumer = cluster.consumer(1, &[("auto.offset.reset", "error")]);
+    assert_eq!(next_offset(&consumer), 0);
+    consumer.seek("t", 0, Offset::Offset(99), LONG).unwrap();
+    assert!(consumer.poll(LONG).unwrap().is_err());
+    let mut second = rdkafka::TopicPartitionList::new();
+    second.add_partition_offset("t", 1, Offset::Beginning).unwrap();
+    consumer.incremental_assign(&second).unwrap();
+    assert_eq!(consumer.poll(LONG).unwrap().unwrap().partition(), 1);
+    assert!(consumer.poll(SHORT).is_none());
+}
+
+#[test]
 fn rdkafka_15_pause_outlives_an_assignment() {
     let cluster = TestCluster::new(1, 2);
     cluster.fill(2, 1, 1);

@@ -73,7 +73,7 @@ impl Consumer {
     }
 
     /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, its pause and its fetched
-    /// records. To read it again, [seek](ConsumerControl::seek).
+    /// records. To read it again, or to continue after its error, [seek](ConsumerControl::seek).
     ///
     /// # Errors
     /// A partition or an offset is negative. The assignment does not change.

@@ -14,7 +14,7 @@ use crate::consumer::subscription_state::WantedFetch;
 use crate::consumer::{FetchStart, FetchedBatches, StartAt};
 
 impl FetchBuffer {
-    /// Replaces the partitions. A partition that stays with the same start continues, unless it has failed.
+    /// Replaces the partitions. A partition that stays with the same start keeps its state: if it has failed, it stays stopped.
     pub(in crate::consumer) fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>) {
         self.with(|state| {
             let dropped = state.partitions.keys().filter(|partition| !starts.contains_key(partition));
@@ -22,7 +22,7 @@ impl FetchBuffer {
             for (partition, start) in starts {
                 match state.partitions.get_mut(&partition) {
                     None => state.add(partition, start, Uuid::ZERO, Ownership::Owned),
-                    Some(kept) if kept.assigned.1 == start && kept.health != PartitionHealth::Failed => {}
+                    Some(kept) if kept.assigned.1 == start => {}
                     Some(kept) => {
                         kept.assigned.1 = start;
                         state.seek(&partition, FetchStart::At(start));

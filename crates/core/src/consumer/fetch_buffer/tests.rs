@@ -134,6 +134,17 @@ fn consumer_05_kept_partition_keeps_records_and_pause() {
     assert_eq!(take(&buffer), Poll::Ready(None));
 }
 
+#[test]
+fn consumer_05_kept_partition_stays_stopped() {
+    let (buffer, [id, _]) = buffer();
+    buffer.push(id, 1, fetched(0, 0));
+    assert!(take(&buffer).is_ready());
+    buffer.fail(id, &partition(0), errors::topic_deleted(&partition(0)));
+    buffer.assign([0, 1, 2].map(|id| (partition(id), StartAt::Offset(0))).into());
+    assert_eq!(position(&buffer), Some(1));
+    assert!(matches!(poll(&buffer, &Signal::default()), Poll::Ready(Some(FetchOutcome::Failed(..)))));
+}
+
 /// Each response has 100 batches of each partition. The application is always in the middle of one.
 #[test]
 fn consumer_94_responses_are_not_copied_at_full_speed() {
