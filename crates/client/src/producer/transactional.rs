@@ -263,14 +263,15 @@ impl<'a> Transaction<'a> {
     }
 
     /// Adds the positions of a [`GroupConsumer`](crate::GroupConsumer) to the transaction. The commit then covers all records that its
-    /// polls have returned. If this future is dropped, the offsets are still sent.
+    /// polls have returned, also those that are not [stored](GroupControl::store). If this future is dropped, the offsets are
+    /// still sent.
     ///
     /// After an abort, call [`GroupControl::rewind`] to get these records again. A seek forgets the old position, so seek only between
     /// transactions.
     ///
     /// # Errors
-    /// [`ErrorKind::Aborted`] if the consumer uses auto-commit, or has lost partitions whose records are not committed. Otherwise like
-    /// [`commit`](Self::commit).
+    /// [`ErrorKind::Aborted`] if the consumer uses auto-commit or [partition readers](crate::GroupConsumer::into_partitions), or has
+    /// lost partitions whose records are not committed. Otherwise like [`commit`](Self::commit).
     pub async fn send_offsets(&mut self, consumer: &impl AsRef<GroupControl>) -> Result<()> {
         self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnSendOffsetsTime);

@@ -116,6 +116,23 @@ async fn transactions_15_offsets_count_only_after_the_commit() -> TestResult {
     Ok(())
 }
 
+/// The task of another reader may fail, and its records would be skipped.
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_15_offsets_of_partition_readers_are_refused() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..3).await?;
+    let mut partitions = subscribed(member(&broker))?.into_partitions();
+    let mut reader = timeout(LIMIT, partitions.next()).await??.ok_or("closed")?;
+    assert!(timeout(LIMIT, reader.poll()).await??.is_some());
+    let (control, mut producer) = (partitions.control(), producer(&broker, "a").await?);
+    let mut transaction = producer.begin().await?;
+    let error = transaction.send_offsets(&control).await.unwrap_err();
+    assert!(error.to_string().contains("partition readers"), "{error}");
+    assert!(transaction.commit().await.is_err());
+    assert_eq!(committed_offset(&control).await?, None);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_16_dropped_batch_comes_again() -> TestResult {
     let (broker, _dir) = broker(1).await?;

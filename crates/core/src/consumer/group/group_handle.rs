@@ -506,7 +506,8 @@ impl GroupHandle {
     /// Returns the positions that have moved since the last commit and the unsaved starts, with the membership.
     ///
     /// # Errors
-    /// The consumer uses auto-commit, or another member may have received the same records. The transaction must be aborted.
+    /// The consumer uses auto-commit or partition readers, or another member may have received the same records. The transaction must be
+    /// aborted.
     pub fn transaction_offsets(&self) -> Result<TransactionOffsets, TransactionFailure> {
         if self.config.auto_commit {
             return Err(TransactionFailure::permanent(
@@ -514,6 +515,12 @@ impl GroupHandle {
             ));
         }
         let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
+        // The positions include the last poll of each reader, and other tasks may still work on those records.
+        if state.readers.is_some() {
+            return Err(TransactionFailure::permanent(
+                "a transaction cannot take the offsets of partition readers, because other readers may not have handled their records",
+            ));
+        }
         let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
         let moved: SortedSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
         positions.extend(self.unsaved_starts());
