@@ -14,10 +14,12 @@ use milena::{ConsumerRecords, ErrorKind, GroupConsumer, TopicPartition};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
+use super::log_end::at_log_end;
 use super::{Printer, setting};
 use crate::args::{ConsumeArgs, Global};
 use crate::client::{self, Scope, topic_error};
 use crate::cluster::Cluster;
+use crate::offsets::Offsets;
 use crate::output::partition_list;
 use crate::settings::Property;
 use crate::signals::Stop;
@@ -165,6 +167,7 @@ impl Member {
                 }
                 Some(Ok(None)) => break,
                 Some(Err(error)) => tolerate(error)?,
+                None if exits_at_end => self.end_at_log_ends(consumer).await.or_else(tolerate)?,
                 None => {}
             }
             if self.commit_interval.is_some_and(|interval| committed_at.elapsed() >= interval) {
@@ -180,6 +183,14 @@ impl Member {
                 tokio::task::yield_now().await;
             }
         }
+        Ok(())
+    }
+
+    /// Moves the ends of `-e` back in the partitions whose logs have become shorter.
+    async fn end_at_log_ends(&self, consumer: &GroupConsumer) -> milena::Result<()> {
+        let positions = self.progress.lock().positions_before_lost_ends(&consumer.control());
+        let ended = at_log_end(positions, async |wanted| consumer.offsets_for(wanted).await).await?;
+        self.progress.lock().ends.extend(ended.into_iter().map(|(partition, end)| (partition, Some(end))));
         Ok(())
     }
 
@@ -304,6 +315,16 @@ impl MemberProgress {
             start.is_none()
         });
         self.uncommitted.clone()
+    }
+
+    /// Returns the positions of the partitions that have no lag, but have not reached their ends.
+    fn positions_before_lost_ends(&self, control: &GroupControl) -> Offsets {
+        let without_lag = self.ends.iter().filter(|(partition, _)| control.lag(partition) == Some(0));
+        let positions = without_lag.filter_map(|(partition, end)| {
+            let position = control.position(partition)?;
+            (position < (*end)?).then(|| (partition.clone(), position))
+        });
+        positions.collect()
     }
 
     fn is_at_end(&mut self, control: &GroupControl) -> bool {

@@ -4,6 +4,7 @@
 //! share group acknowledge. All write to standard output through `printer.rs`, which asks `decoder.rs` for records with a schema.
 
 mod decoder;
+mod log_end;
 mod member;
 mod printer;
 mod share_member;
@@ -76,7 +77,7 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
                 () = stop.asked(2) => Ok(Outcome::Interrupted),
             },
             (None, None) => tokio::select! {
-                outcome = standalone::consume(cluster, args, printer) => outcome,
+                outcome = Box::pin(standalone::consume(cluster, args, printer)) => outcome,
                 // A consumer that follows a topic usually ends with Ctrl-C.
                 () = stop.asked(1) => Ok(Outcome::Done),
             },

@@ -2,16 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::bail;
 use milena::consumer::StartAt;
 use milena::{Consumer, ErrorKind, TopicPartition};
+use tokio::time::timeout;
 
 use super::Printer;
+use super::log_end::at_log_end;
 use crate::args::ConsumeArgs;
 use crate::client::{self, topic_error};
 use crate::cluster::Cluster;
+use crate::offsets::Offsets;
 use crate::{Outcome, say};
+
+/// After this time without records, `-e` checks whether the logs end earlier than expected.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) async fn consume(
     cluster: &Cluster,
@@ -38,7 +45,13 @@ pub(super) async fn consume(
     consumer.assign(ends.keys().map(|partition| (partition.clone(), StartAt::Offset(starts[partition]))))?;
     let mut outcome = Outcome::Done;
     while !printer.is_done() && !ends.is_empty() {
-        match consumer.poll().await {
+        let Ok(polled) = timeout(IDLE_TIMEOUT, consumer.poll()).await else {
+            if args.exits_at_end() {
+                end_at_log_ends(&consumer, &mut ends).await?;
+            }
+            continue;
+        };
+        match polled {
             Ok(Some(records)) => {
                 let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
                 let Some(&end) = ends.get(&partition) else { continue };
@@ -62,6 +75,20 @@ pub(super) async fn consume(
     }
     consumer.close().await;
     Ok(outcome)
+}
+
+/// Stops reading the partitions whose logs have no more records.
+async fn end_at_log_ends(consumer: &Consumer, ends: &mut Offsets) -> milena::Result<()> {
+    let control = consumer.control();
+    let without_lag = ends.keys().filter(|partition| control.lag(partition) == Some(0));
+    let positions: Offsets =
+        without_lag.filter_map(|partition| Some((partition.clone(), control.position(partition)?))).collect();
+    let ended = at_log_end(positions, async |wanted| consumer.offsets_for(wanted).await).await?;
+    for partition in ended.keys() {
+        ends.remove(partition);
+        control.pause(partition)?;
+    }
+    Ok(())
 }
 
 /// The offsets to start from, by partition.

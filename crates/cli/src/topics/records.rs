@@ -16,6 +16,7 @@ use crate::cluster::Cluster;
 use crate::offsets::select_partitions;
 use crate::output::{partition_list, print, print_rows, successes};
 use crate::range_reader::RangeReader;
+use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say};
 
@@ -41,7 +42,9 @@ async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<
     let (logs, outcome) =
         known_ranges(&admin, &select_partitions(&admin, &args.selectors.all()).await?).await?;
     let (column, numbers) = if args.count {
-        let settings = properties.of(ClientKind::Consumer);
+        let mut settings = properties.of(ClientKind::Consumer);
+        // After a reset, the count would be wrong, or would wait for an offset that the log no longer has.
+        settings.push(Property::new("auto.offset.reset", "none"));
         let consumer = client::consumer(cluster, &[client::MISSING_TOPIC_TIMEOUT], &settings)?;
         ("records", count_records(consumer, &logs).await?)
     } else {

@@ -127,6 +127,39 @@ fn reading_a_deleted_topic_ends_with_an_error() {
     assert!(end.stderr.contains("topic t no longer exists"), "{}", end.stderr);
 }
 
+#[test]
+fn command_10_reset_to_the_end_of_a_short_partition_ends() {
+    let sandbox = Sandbox::new();
+    sandbox.ok(&words("topics create t -p 2"));
+    sandbox.run_with(&words("produce t -p 0"), "a\nb\n").ok();
+    for reset in ["earliest", "latest"] {
+        assert_eq!(sandbox.ok(&words(&format!("consume t -o 1 -e -X auto.offset.reset={reset}"))), "b\n");
+    }
+}
+
+/// The exit code depends on whether a commit meets the old topic, so the test only waits for the end.
+#[test]
+fn command_10_reading_a_topic_that_is_created_again_ends() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    let lines = format!("{}\n", "x".repeat(1_000)).repeat(1_000);
+    sandbox.run_with(&words("produce t -X enable.idempotence=false"), lines).ok();
+    let readers = ["-g g", "-X auto.offset.reset=earliest"].map(|options| {
+        let mut consumer = sandbox.start(&words(&format!("consume t -e -X fetch.max.bytes=1 {options}")));
+        let mut stdout = consumer.stdout();
+        stdout.read_exact(&mut vec![0; 200_000]).unwrap();
+        (consumer, stdout)
+    });
+    sandbox.ok(&words("topics delete t"));
+    sandbox.ok(&words("topics create t"));
+    for (consumer, mut stdout) in readers {
+        let reader = std::thread::spawn(move || std::io::copy(&mut stdout, &mut std::io::sink()));
+        let end = consumer.finish();
+        reader.join().unwrap().unwrap();
+        assert!(matches!(end.status.code(), Some(0 | 1)), "{}", end.stderr);
+    }
+}
+
 /// Creates the topic `t` with three partitions. Each has the values `P.0` to `P.4`, with the timestamps 1000 to 5000.
 fn three_partitions(sandbox: &Sandbox) {
     sandbox.ok(&words("topics create t -p 3 -c retention.ms=-1"));

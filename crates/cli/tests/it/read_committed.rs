@@ -40,6 +40,8 @@ fn consume_and_mirror_skip_open_and_aborted_transactions() {
     assert_eq!(sandbox.ok(&words("consume -t t -c 2")), "first\naborted\n");
     killed.kill();
     assert_eq!(sandbox.ok(&words(COMMITTED)), "first\n");
+    // The start is within the open transaction (command_10).
+    assert_eq!(sandbox.ok(&words(&format!("{COMMITTED} -o 3"))), "");
     sandbox.ok(&words("mirror --to ./copy -t t"));
 
     sandbox.run_with(&words(PRODUCE), "last\n").ok();

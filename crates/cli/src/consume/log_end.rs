@@ -1,0 +1,23 @@
+//! Ends `-e` in a partition whose log has no record at the end that the command waits for.
+//!
+//! That happens after auto.offset.reset has moved the position, in a topic that was created again, and within an open transaction.
+
+use milena::TopicPartition;
+use milena::consumer::StartAt;
+
+use crate::offsets::Offsets;
+
+/// Takes the positions of partitions without lag, and returns those that are at the end of their logs.
+///
+/// The lag alone does not show that: a fetch from a new leader or from a follower can have an old high watermark.
+pub(super) async fn at_log_end(
+    mut positions: Offsets,
+    offsets_for: impl AsyncFnOnce(Vec<(TopicPartition, StartAt)>) -> milena::Result<Offsets>,
+) -> milena::Result<Offsets> {
+    if !positions.is_empty() {
+        let wanted = positions.keys().map(|partition| (partition.clone(), StartAt::End)).collect();
+        let ends = offsets_for(wanted).await?;
+        positions.retain(|partition, position| ends.get(partition).is_some_and(|end| *position >= *end));
+    }
+    Ok(positions)
+}
