@@ -211,7 +211,7 @@ struct Run<'a> {
 }
 
 /// How far the program is with its input.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct InputProgress {
     /// The sum of the positions of its fetches.
     fetched: i64,
@@ -221,11 +221,13 @@ struct InputProgress {
     /// `None` without `--expect-keys`.
     has_all_keys: Option<bool>,
     missing_keys: u64,
+    /// One of them counts the records that repeated keys still lack.
+    gaps: Vec<String>,
 }
 
 impl InputProgress {
     /// The silence after which the program has no more work.
-    fn silence_needed(self, is_playing: bool, timeout: Duration) -> Duration {
+    fn silence_needed(&self, is_playing: bool, timeout: Duration) -> Duration {
         match (self.has_all_keys, self.is_committed) {
             (Some(true), _) => Duration::ZERO,
             (Some(false), false) => timeout,
@@ -318,6 +320,7 @@ impl Run<'_> {
             let missing = report.findings.iter().filter(|finding| finding.kind == FindingKind::Missing);
             progress.missing_keys = missing.map(|finding| finding.count).sum();
             progress.has_all_keys = Some(report.gaps.is_empty() && progress.missing_keys == 0);
+            progress.gaps = report.gaps;
         }
         Ok(progress)
     }

@@ -54,6 +54,8 @@ impl EmbeddedCluster {
 
 impl ReportRequest<'_> {
     /// Expects each key of the topic `input` in the topic `output`, and not more often. Only committed records count.
+    ///
+    /// A key that is in the output less often than in the input is a [gap](Report::gaps): its other records may be lost.
     pub fn expect_keys(mut self, input: &str, output: &str) -> Self {
         self.expected.keys.push((input.to_owned(), output.to_owned()));
         self

@@ -225,6 +225,15 @@ pub(super) fn compare_keys(
             explain_missing(facts, finding, &missing, known)
         });
     }
+    // The program may have lost these records, or may combine the records of a key on purpose.
+    let fewer = inputs.iter().filter_map(|(key, at)| at.len().checked_sub(outputs.get(*key)?.len()));
+    let fewer = fewer.sum::<usize>() as u64;
+    if is_whole && fewer > 0 {
+        gaps.push(format!(
+            "{output} has {} fewer than {input} has with the same keys. Give each record its own key to see which are lost",
+            count_of(fewer, "record")
+        ));
+    }
     let extra = outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
     let extra: Vec<_> = extra.collect();
     if extra.len() as u64 > explained(FindingKind::Twice, output) {

@@ -368,6 +368,21 @@ fn check_06_keys_are_compared_in_committed_records() {
 }
 
 #[test]
+fn check_06_repeated_key_does_not_hide_a_loss() {
+    for (output, verdict, gap) in [
+        ("ababa", Verdict::Passed, None),
+        ("ababab", Verdict::Passed, None),
+        ("abab", Verdict::Incomplete, Some("1 record fewer")),
+        ("abbbb", Verdict::Incomplete, Some("2 records fewer")),
+        ("a", Verdict::Failed, Some("2 records fewer")),
+    ] {
+        let report = History::new().expect_keys().feed("aaabb").write(output, -1, true).report();
+        assert_eq!((report.verdict, report.gaps.len()), (verdict, gap.iter().len()), "{output}: {report}");
+        assert!(gap.is_none_or(|gap| report.gaps[0].contains(gap)), "{output}: {report}");
+    }
+}
+
+#[test]
 fn check_07_stall_counts_from_when_the_cluster_could_serve() {
     fn write_old(history: &mut History) -> &mut History {
         history.append(OUT, "f", |append| append.created_at_unix_ms = 200)
