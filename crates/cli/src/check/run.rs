@@ -201,6 +201,12 @@ fn is_settled(offset: &GroupOffset, traffic: &ClientTraffic) -> bool {
         || traffic.chosen_positions.contains(&(offset.topic.clone(), offset.partition, offset.end))
 }
 
+/// The time since the program last fetched, wrote or committed records. `None` if no record has reached it yet.
+fn time_without_work(traffic: &ClientTraffic) -> Option<Duration> {
+    let time = traffic.time_without_records?;
+    Some(traffic.time_without_commits.map_or(time, |commits| commits.min(time)))
+}
+
 struct Run<'a> {
     plan: &'a CheckPlan,
     scenario: Scenario,
@@ -267,8 +273,7 @@ impl Run<'_> {
             else {
                 continue;
             };
-            // `None` if no record has reached the program yet.
-            let silence = traffic.time_without_records.map(|time| time.min(time_without_faults));
+            let silence = time_without_work(&traffic).map(|time| time.min(time_without_faults));
             let is_fetched = self.feed.is_fetched(&traffic);
             if !is_fetched && silence >= Some(timeout) {
                 break true;
@@ -444,6 +449,22 @@ impl Run<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn check_07_program_that_commits_does_not_hang() {
+        let seconds = |count: Option<u64>| count.map(Duration::from_secs);
+        for (records, commits, expected) in [
+            (Some(100), Some(1), Some(1)),
+            (Some(1), Some(100), Some(1)),
+            (Some(100), None, Some(100)),
+            (None, Some(1), None),
+        ] {
+            let mut traffic = ClientTraffic::default();
+            (traffic.time_without_records, traffic.time_without_commits) =
+                (seconds(records), seconds(commits));
+            assert_eq!(time_without_work(&traffic), seconds(expected), "{records:?}, {commits:?}");
+        }
+    }
 
     #[test]
     fn partition_is_settled_after_a_reset_to_its_end() {

@@ -55,6 +55,8 @@ pub struct ClientTraffic {
     pub has_clients: bool,
     /// The time since a client last wrote a record or was sent one. `None` if no client has.
     pub time_without_records: Option<Duration>,
+    /// The time since a reader last committed a higher offset. `None` if no reader has.
+    pub time_without_commits: Option<Duration>,
     /// The time since the last fault ended, or since the journal started. `None` during a fault.
     pub time_without_faults: Option<Duration>,
     /// The time from the first record that a client was sent to the first one that a client wrote. `None` unless both happened in this order.
@@ -117,6 +119,7 @@ impl EmbeddedCluster {
                 .map(Duration::from_millis),
             has_clients: !status.clients.is_empty(),
             time_without_records: record_at.map(time_since),
+            time_without_commits: readers().filter_map(|work| work.committed_at).max().map(time_since),
             time_without_faults: status.healed_at.map(time_since),
             positions: readers().filter_map(position).collect(),
             chosen_positions: readers().filter(|work| work.has_jumped).filter_map(position).collect(),

@@ -231,12 +231,13 @@ impl Stage<'_> {
         let patience =
             if self.program.is_some() { self.timeout / 2 } else { NEED_TIMEOUT.min(self.timeout / 2) };
         let healed = Some(Healed { at: self.now(), ends_count_at: self.now() + to_millis(patience) });
-        if !self.until(self.timeout, |status| find_idle(status, touched, since, healed).is_none()).await
+        while !self.until(self.timeout, |status| find_idle(status, touched, since, healed).is_none()).await
             && !self.is_program_done()
         {
             let status = self.status();
-            if let Some(client) =
-                find_idle(&status, touched, since, healed).and_then(|work| status.clients.get(work.client.0))
+            let Some(idle) = find_idle(&status, touched, since, healed) else { break };
+            if !is_busy(&status, idle, self.timeout)
+                && let Some(client) = status.clients.get(idle.client.0)
             {
                 return Err(Halt::Stuck(client.name.clone()));
             }
@@ -283,4 +284,46 @@ fn find_idle<'a>(
         !(status.work.iter().any(has_resumed)
             || (client.has_ended && healed.is_some_and(|healed| status.now > healed.ends_count_at)))
     })
+}
+
+/// Whether a reader that does not fetch still commits the records that it has. That ends when it has committed them all.
+fn is_busy(status: &JournalStatus, idle: &Work, timeout: Duration) -> bool {
+    let own = status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
+    let mut commits = own.filter(|work| work.committed <= work.position).filter_map(|work| work.committed_at);
+    commits.any(|at| status.now.saturating_sub(at) < to_millis(timeout))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::faults::journal::{ClientIndex, JournalPartition};
+
+    #[test]
+    fn check_07_reader_that_commits_is_not_stuck() {
+        let reader = Work {
+            client: ClientIndex(0),
+            role: ClientRole::Reader,
+            partition: JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 },
+            count: 1,
+            first_at: 0,
+            last_at: 0,
+            broker: 1,
+            acks: 0,
+            position: 900,
+            has_jumped: false,
+            committed: 300,
+            committed_at: Some(99_000),
+        };
+        for (name, idle, seen, expected) in [
+            ("commits", reader, reader, true),
+            ("no commit", reader, Work { committed_at: None, ..reader }, false),
+            ("old commit", reader, Work { committed_at: Some(10_000), ..reader }, false),
+            ("not its records", reader, Work { committed: 901, ..reader }, false),
+            ("another client", reader, Work { client: ClientIndex(1), ..reader }, false),
+            ("its writer", Work { role: ClientRole::Writer, ..reader }, reader, false),
+        ] {
+            let status = JournalStatus { now: 100_000, work: vec![seen], ..JournalStatus::default() };
+            assert_eq!(is_busy(&status, &idle, Duration::from_secs(90)), expected, "{name}");
+        }
+    }
 }

@@ -256,6 +256,10 @@ pub(crate) struct Work {
     pub(crate) position: i64,
     /// Whether a reader has chosen its position, and was sent no record since.
     pub(crate) has_jumped: bool,
+    /// The highest offset that a reader has committed.
+    pub(crate) committed: i64,
+    /// When it first committed that offset. A reader that is busy with one large fetch shows its progress only here.
+    pub(crate) committed_at: Option<Millis>,
 }
 
 /// A group or a transactional id.

@@ -276,6 +276,8 @@ impl Witness {
             acks: 0,
             position: -1,
             has_jumped: false,
+            committed: 0,
+            committed_at: None,
         };
         Some(state.work.entry(key).or_insert(new))
     }
@@ -321,6 +323,11 @@ impl Witness {
     ) {
         let (state, group) = (&mut *self.journal.state.lock(), Arc::<str>::from(shorten(group)));
         for (partition, offset) in offsets {
+            if let Some(work) = state.work.get_mut(&(self.client, ClientRole::Reader, partition))
+                && offset > work.committed
+            {
+                (work.committed, work.committed_at) = (offset, Some(self.journal.now()));
+            }
             let commit = SeenCommit { group: Arc::clone(&group), partition, offset, is_by_member };
             self.push(state, Deed::Commit(commit), None);
         }
@@ -419,6 +426,20 @@ mod tests {
         {
             witness.record_fetch(SeenFetch { partition, from, to, reads_committed: false });
             assert_eq!(journal.status().work[0].has_jumped, has_jumped, "{from}..{to}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn check_07_only_a_higher_commit_is_progress() {
+        let journal = Arc::new(Journal::default());
+        journal.start();
+        let witness = journal.witness(1, &Arc::default(), ClientName::default).unwrap();
+        let partition = JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 };
+        witness.record_fetch(SeenFetch { partition, from: 0, to: 9, reads_committed: false });
+        for (offset, at) in [(0, None), (2, Some(20)), (2, Some(20)), (1, Some(20)), (3, Some(50))] {
+            tokio::time::advance(Duration::from_millis(10)).await;
+            witness.record_commit("g", true, vec![(partition, offset)]);
+            assert_eq!(journal.status().work[0].committed_at, at, "{offset}");
         }
     }
 
