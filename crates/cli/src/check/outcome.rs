@@ -86,8 +86,9 @@ impl fmt::Display for ScenarioRun {
         for line in self.program_failure.iter().chain(&self.report.lines()).chain(&self.notes) {
             writeln!(f, "  {}", printable(line))?;
         }
-        let has_hung =
-            self.report.findings.iter().any(|finding| finding.fails && finding.kind == FindingKind::Stalled);
+        let has_hung = self.report.findings.iter().any(|finding| {
+            finding.fails && matches!(finding.kind, FindingKind::Stalled | FindingKind::Unfinished)
+        });
         let is_unexplained = self.program_failure.is_some() || has_hung || self.report.clients.is_empty();
         if is_unexplained && !self.output_tail.is_empty() {
             writeln!(f, "  The end of its output:")?;

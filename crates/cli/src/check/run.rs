@@ -1,5 +1,6 @@
 //! One scenario: a new cluster, a new run of the program, and the report.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -229,6 +230,8 @@ struct InputProgress {
     missing_keys: u64,
     /// One of them counts the records that repeated keys still lack.
     gaps: Vec<String>,
+    /// Whether the report would fail now, because commits or writes have stopped.
+    is_unfinished: bool,
 }
 
 impl InputProgress {
@@ -237,6 +240,7 @@ impl InputProgress {
         match (self.has_all_keys, self.is_committed) {
             (Some(true), _) => Duration::ZERO,
             (Some(false), false) => timeout,
+            (None, _) if self.is_unfinished => timeout,
             (None, true) if !is_playing => SHORT_SILENCE,
             (Some(false), true) | (None, _) => LONG_SILENCE.min(timeout),
         }
@@ -326,6 +330,9 @@ impl Run<'_> {
             progress.missing_keys = missing.map(|finding| finding.count).sum();
             progress.has_all_keys = Some(report.gaps.is_empty() && progress.missing_keys == 0);
             progress.gaps = report.gaps;
+        } else if self.feed.is_fetched(traffic) {
+            let findings = self.request_report().await?.findings;
+            progress.is_unfinished = findings.iter().any(|finding| finding.kind == FindingKind::Unfinished);
         }
         Ok(progress)
     }
@@ -334,6 +341,11 @@ impl Run<'_> {
         let (args, mut request) = (&self.plan.args, self.cluster.report());
         for (input, output) in args.expect_keys.iter().filter(|_| self.feed.written() > 0) {
             request = request.expect_keys(input, output);
+        }
+        // Before that, the watch sees by itself that input is left.
+        if args.expect_keys.is_empty() && self.feed.is_fetched(&self.cluster.traffic()) {
+            let topics: BTreeSet<&str> = args.feeds.iter().map(|(topic, _)| topic.as_str()).collect();
+            request = topics.into_iter().fold(request, ReportRequest::expect_handled);
         }
         if args.exactly_once {
             request = request.exactly_once();
@@ -463,6 +475,15 @@ mod tests {
             (traffic.time_without_records, traffic.time_without_commits) =
                 (seconds(records), seconds(commits));
             assert_eq!(time_without_work(&traffic), seconds(expected), "{records:?}, {commits:?}");
+        }
+    }
+
+    #[test]
+    fn check_19_unfinished_program_gets_the_whole_timeout() {
+        let timeout = Duration::from_secs(90);
+        for (is_committed, is_playing) in [(false, false), (false, true), (true, false), (true, true)] {
+            let progress = InputProgress { is_committed, is_unfinished: true, ..InputProgress::default() };
+            assert_eq!(progress.silence_needed(is_playing, timeout), timeout);
         }
     }
 

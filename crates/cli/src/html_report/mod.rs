@@ -155,6 +155,7 @@ fn finding_tag(finding: &Finding) -> (&'static str, &'static str) {
         FindingKind::Lost => (class, "lost"),
         FindingKind::Skipped => (class, "skipped"),
         FindingKind::Missing => (class, "missing"),
+        FindingKind::Unfinished => (class, "unfinished"),
         FindingKind::Twice => (class, "twice"),
         FindingKind::Stalled => (class, "stalled"),
         FindingKind::LeftOpen => (class, "left open"),

@@ -13,6 +13,7 @@ mod stalls;
 #[cfg(test)]
 mod tests;
 mod types;
+mod unfinished;
 mod writes;
 
 use std::future::IntoFuture;
@@ -58,6 +59,13 @@ impl ReportRequest<'_> {
     /// A key that is in the output less often than in the input is a [gap](Report::gaps): its other records may be lost.
     pub fn expect_keys(mut self, input: &str, output: &str) -> Self {
         self.expected.keys.push((input.to_owned(), output.to_owned()));
+        self
+    }
+
+    /// Expects that the clients have finished their work on a topic. The report fails if their commits have stopped far before its end, or
+    /// if their writes have stopped at a fault. [`expect_keys`](Self::expect_keys) is more exact, if it fits the program.
+    pub fn expect_handled(mut self, topic: &str) -> Self {
+        self.expected.handled.push(topic.to_owned());
         self
     }
 

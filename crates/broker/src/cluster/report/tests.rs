@@ -9,7 +9,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::derivation::derive_report;
 use super::facts::Facts;
 use super::logs::{BatchSummary, LogSummary, RecordDigest, TransactionSummary};
-use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Stalled, Twice};
+use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Stalled, Twice, Unfinished};
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
@@ -490,6 +490,41 @@ fn check_07_start_is_compared_with_the_usual_one() {
         ("always late", |h| usual(h, 9).fetch(0..1).wait(9_990).write("a", -1, true), &[]),
         ("start after a crash", |h| restart(h).wait(4_000).write("f", -1, true), &[]),
         ("stall after a crash", |h| restart(h).wait(8_891).write("f", -1, true), &[(Stalled, 5_000)]),
+    ]);
+}
+
+#[test]
+fn check_19_fetched_input_is_not_handled_input() {
+    /// Five records pass, and then all brokers are away.
+    fn outage(history: &mut History, start: fn(&mut History) -> &mut History) -> &mut History {
+        history.0.expected.handled.push("orders".to_owned());
+        start(history).fault(Hindrance::AllBrokers, Some(100)).wait(200)
+    }
+    fn rest(history: &mut History, start: fn(&mut History) -> &mut History) -> &mut History {
+        outage(history, start).feed(&"a".repeat(95)).fetch(5..100)
+    }
+    fn sink(history: &mut History) -> &mut History {
+        history.feed("abcde").fetch(0..5).commit(5)
+    }
+    fn writer(history: &mut History) -> &mut History {
+        history.work(0)
+    }
+    check(&[
+        ("commits stop", |h| rest(h, sink), &[(Unfinished, 95)]),
+        ("the same commit again", |h| rest(h, sink).commit(5), &[(Unfinished, 95)]),
+        ("commits stop in the backlog", |h| rest(h, sink).commit(60), &[(Unfinished, 40)]),
+        ("all committed", |h| rest(h, sink).commit(100), &[]),
+        ("a rest below its step", |h| rest(h, sink).commit(96), &[]),
+        ("commits each 60 records", |h| rest(h, |h| h.feed("abcde").fetch(0..5)).commit(60), &[]),
+        ("never commits", |h| rest(h, |h| h.feed("abcde").fetch(0..5)), &[]),
+        ("aborted rest", |h| outage(h, sink).begin(IN, &"a".repeat(95)).marker(IN, false), &[]),
+        ("not expected", |h| sink(h).feed(&"a".repeat(95)).fetch(5..100), &[]),
+        ("writes stop", |h| rest(h, writer).commit(100), &[(Unfinished, 95)]),
+        ("writes go on", |h| rest(h, writer).write("a", -1, true), &[]),
+        ("little input left", |h| outage(h, writer).feed("f").fetch(5..6), &[]),
+        ("the same input again", |h| outage(h, writer).fetch(0..5).fetch(0..5), &[]),
+        ("one write", |h| rest(h, |h| sink(h).write("a", -1, true)).commit(100), &[]),
+        ("writes ended earlier", |h| rest(h, |h| writer(h).feed("fgh").fetch(5..8)), &[]),
     ]);
 }
 

@@ -1,0 +1,123 @@
+//! Finds clients that have stopped for good, although they have fetched all of their input.
+//!
+//! Many libraries fetch in the background, also while the program hangs. So only commits and writes show that it works.
+
+use milena_collections::SortedMap;
+
+use super::facts::{Facts, count_of, join_places, name_places};
+use super::types::{Finding, FindingKind};
+use crate::faults::journal::{Deed, JournalEvent, JournalPartition, Millis};
+
+/// A client that commits or writes after a number of records leaves a rest. The rest may be this many times its usual step.
+const STEP_MARGIN: u64 = 2;
+/// The number of writes before a fault that show a steady writer.
+const MIN_WRITES: u32 = 3;
+
+/// The commits in one partition. All groups count, because a program can have a new group for each start.
+struct CommitProgress {
+    offset: i64,
+    /// The largest advance of one commit; 0 before the first one.
+    step: u64,
+}
+
+pub(super) fn unfinished(facts: &Facts) -> Vec<Finding> {
+    // A stuck client has a finding already.
+    if facts.expected.handled.is_empty() || facts.scenarios.iter().any(|played| played.stuck.is_some()) {
+        return Vec::new();
+    }
+    let ends = facts.journal.faults.iter().map(|fault| fault.to.unwrap_or(facts.journal.now));
+    let healed_at = ends.max().unwrap_or(0);
+    let commits = facts.expected.handled.iter().filter_map(|topic| stopped_commits(facts, topic, healed_at));
+    commits.chain(stopped_writes(facts, healed_at)).collect()
+}
+
+fn stopped_commits(facts: &Facts, topic: &str, healed_at: Millis) -> Option<Finding> {
+    let (mut partitions, mut last) = (SortedMap::<JournalPartition, CommitProgress>::new(), None);
+    for event in &facts.journal.events {
+        match &event.deed {
+            Deed::Fetch(fetch) if facts.logs.get(&fetch.partition).is_some_and(|log| log.topic == topic) => {
+                partitions.entry(fetch.partition).or_insert(CommitProgress { offset: fetch.from, step: 0 });
+            }
+            Deed::Commit(commit) => {
+                let progress = partitions.get_mut(&commit.partition);
+                let Some(progress) = progress.filter(|progress| commit.offset > progress.offset) else {
+                    continue;
+                };
+                // The backlog after the faults makes steps that are not the usual ones.
+                if progress.step == 0 || event.at <= healed_at {
+                    progress.step = progress.step.max(commit.offset.abs_diff(progress.offset));
+                }
+                (progress.offset, last) = (commit.offset, Some(event));
+            }
+            _ => {}
+        }
+    }
+    let (mut rest, mut steps, mut places) = (0, 0, Vec::new());
+    // A member that was reset to the end of a partition never commits there.
+    for (partition, progress) in partitions.iter().filter(|(_, progress)| progress.step > 0) {
+        let log = facts.logs.get(partition)?;
+        let batches =
+            log.batches_in(progress.offset..log.offsets.end).filter(|batch| log.is_committed(batch));
+        for batch in batches {
+            let offsets = batch.offsets.start.max(progress.offset)..batch.offsets.end;
+            rest += offsets.end.abs_diff(offsets.start).min(batch.records);
+            places.push(facts.place(*partition, Some(offsets), None));
+        }
+        steps += progress.step;
+    }
+    let (last, places) = (last.filter(|_| rest > steps * STEP_MARGIN)?, join_places(places));
+    let what =
+        format!("stopped committing, with {} left: {}", count_of(rest, "record"), name_places(&places));
+    let cause = "It probably hangs, while its library fetches in the background.";
+    Some(stopped(facts, last, rest, &what)?.at(places).probably(cause))
+}
+
+/// Finds a program that wrote steadily until a fault, and wrote nothing after it for most of its input.
+fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
+    let began_at = facts.journal.faults.first()?.from;
+    let last = facts.appends().map(|(event, _)| event).filter(|event| event.client.is_some()).last();
+    let last = last.filter(|event| event.at <= healed_at)?;
+    let mut positions = SortedMap::<JournalPartition, i64>::new();
+    // For each input, the new records that were sent up to the last write, and after it.
+    let mut sent: SortedMap<&str, (u64, u64)> =
+        facts.expected.handled.iter().map(|topic| (topic.as_str(), (0, 0))).collect();
+    // These count only the time before the first fault.
+    let (mut writes, mut step, mut since_write) = (0, 0, 0);
+    for event in &facts.journal.events {
+        match &event.deed {
+            Deed::Fetch(fetch) => {
+                let log = facts.logs.get(&fetch.partition);
+                let Some((before, after)) = log.and_then(|log| sent.get_mut(log.topic.as_str())) else {
+                    continue;
+                };
+                let position = positions.entry(fetch.partition).or_default();
+                let records = u64::try_from(fetch.to - fetch.from.max(*position)).unwrap_or(0);
+                *position = fetch.to.max(*position);
+                *(if event.at <= last.at { before } else { after }) += records;
+                if event.at < began_at {
+                    since_write += records;
+                }
+            }
+            Deed::Append(_) if event.client.is_some() && event.at < began_at && since_write > 0 => {
+                (writes, step, since_write) = (writes + 1, since_write.max(step), 0);
+            }
+            _ => {}
+        }
+    }
+    let was_steady = writes >= MIN_WRITES && since_write <= step * STEP_MARGIN;
+    if !was_steady || sent.values().any(|(before, after)| after <= before) {
+        return None;
+    }
+    let rest: u64 = sent.values().map(|(_, after)| after).sum();
+    let records = count_of(rest, "more record");
+    let what = format!("wrote nothing after the fault, although the program was sent {records}");
+    let cause = "It probably took an error as fatal, unless these records have no output.";
+    Some(stopped(facts, last, rest, &what)?.probably(cause))
+}
+
+/// `last` is the client's last sign of work.
+fn stopped(facts: &Facts, last: &JournalEvent, records: u64, what: &str) -> Option<Finding> {
+    let name = facts.name(last.client?);
+    let summary = format!("{name} {what}.");
+    Some(Finding::new(FindingKind::Unfinished, Some(name), records, summary))
+}
