@@ -311,7 +311,7 @@ impl<C: ClientContext> AdminClient<C> {
         });
         async move {
             let result = client.native.tokens.respond_during(&**client.context(), started?).await;
-            while client.handle_event(Default::default).is_some() {}
+            client.handle_events(Default::default).for_each(drop);
             result.map_err(|_| KafkaError::Canceled)?.map_err(|error| match client.explain(error.into()) {
                 RDKafkaErrorCode::BrokerTransportFailure => {
                     KafkaError::AdminOp(RDKafkaErrorCode::OperationTimedOut)

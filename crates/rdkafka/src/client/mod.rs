@@ -274,8 +274,18 @@ impl<C: ClientContext> Client<C> {
         }
     }
 
-    /// Runs the callback of the next event. Returns the event, because a consumer does more with some.
-    pub(crate) fn handle_event(&self, statistics: impl FnOnce() -> Statistics) -> Option<ClientEvent> {
+    /// Runs the callbacks of the queued events, one for each item. Returns the events, because a consumer does more with some.
+    ///
+    /// Events that arrive meanwhile wait for the next call. Otherwise a slow callback for statistics would never let it end.
+    pub(crate) fn handle_events(
+        &self,
+        statistics: impl Fn() -> Statistics,
+    ) -> impl Iterator<Item = ClientEvent> {
+        // Requests for tokens are served also without an event.
+        (0..self.native.events.len().max(1)).map_while(move |_| self.handle_event(&statistics))
+    }
+
+    fn handle_event(&self, statistics: impl FnOnce() -> Statistics) -> Option<ClientEvent> {
         self.native.tokens.respond(&*self.context);
         let event = self.native.events.pop()?;
         match &event {

@@ -213,13 +213,12 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     }
 
     fn handle_client_events(&self) -> KafkaResult<()> {
-        // Events that arrive meanwhile wait for the next poll. Otherwise a slow callback for statistics could keep all records back.
-        for _ in 0..self.core.events.len().max(1) {
-            match self.client.handle_event(|| self.core.statistics(&self.client.native)) {
-                Some(ClientEvent::Commit(result, offsets)) => {
+        for event in self.client.handle_events(|| self.core.statistics(&self.client.native)) {
+            match event {
+                ClientEvent::Commit(result, offsets) => {
                     self.context().commit_callback(result, &offsets);
                 }
-                Some(ClientEvent::Failure(error)) if self.core.is_reading() => {
+                ClientEvent::Failure(error) if self.core.is_reading() => {
                     return Err(self
                         .client
                         .fatal_error()

@@ -129,12 +129,19 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
                 self.queue.release_held(custom);
             }
         });
+        // Callbacks and other threads may send more records meanwhile. Without this limit, a poll or a flush could run for ever.
+        let mut reports_left = self.queue.unreported();
         let (mut has_run, mut has_more) = (false, true);
         while has_more {
             self.queue.take_reports(&mut reports);
-            (has_run, has_more) = (has_run || !reports.is_empty(), reports.len() >= REPORTS_MAX);
-            while self.client.handle_event(|| self.queue.statistics(&self.client.native)).is_some() {
-                has_run = true;
+            let events = self.client.handle_events(|| self.queue.statistics(&self.client.native)).count();
+            has_run |= events > 0 || !reports.is_empty();
+            has_more = reports.len() >= REPORTS_MAX;
+            reports_left = reports_left.saturating_sub(reports.len());
+            if has_more && reports_left == 0 {
+                // The results that were not taken cause no notification.
+                self.polls().notify();
+                has_more = false;
             }
             for (result, opaque) in reports.drain(..).map(DeliveryReport::into_result) {
                 // SAFETY: `send` has made the pointer of this type, and each record has one report.

@@ -1,15 +1,21 @@
 //! The producers and the mock cluster.
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Waker};
+use std::time::Duration;
 
 use milena::blocking::wait;
 use rdkafka::consumer::Consumer;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::message::{Header, Headers, OwnedHeaders};
-use rdkafka::producer::{BaseRecord, FutureProducer, FutureRecord, Producer, PurgeConfig};
+use rdkafka::producer::{
+    BaseProducer, BaseRecord, DeliveryResult, FutureProducer, FutureRecord, Producer, ProducerContext,
+    PurgeConfig,
+};
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use rdkafka::{Message, Offset};
+use rdkafka::{ClientContext, Message, Offset};
 
 use crate::support::*;
 
@@ -83,6 +89,62 @@ fn rdkafka_08_batch_limits_are_upper_limits() {
         }
         producer.flush(LONG).unwrap();
         assert_eq!(producer.context().errors(), [Some(Code::PolicyViolation), None]);
+    }
+}
+
+/// Its callbacks count their calls, and each call causes another one.
+#[derive(Default)]
+struct BusyContext {
+    calls: AtomicUsize,
+    producer: OnceLock<Weak<BaseProducer<Self>>>,
+}
+
+impl ClientContext for BusyContext {
+    fn stats_raw(&self, _: &[u8]) {
+        if self.calls.fetch_add(1, Ordering::Relaxed) == 0 {
+            // This stands for work that takes longer than statistics.interval.ms.
+            std::thread::sleep(10 * SHORT);
+        }
+    }
+}
+
+impl ProducerContext for BusyContext {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, _: &DeliveryResult<'_>, (): ()) {
+        if self.calls.fetch_add(1, Ordering::Relaxed) < 10_000
+            && let Some(producer) = self.producer.get().and_then(Weak::upgrade)
+        {
+            producer.send(record("again")).unwrap();
+            producer.purge(PurgeConfig::default().queue());
+        }
+    }
+}
+
+#[test]
+fn rdkafka_09_poll_leaves_new_statistics_for_the_next_one() {
+    let producer: BaseProducer<_> =
+        config(&[("statistics.interval.ms", "1")]).create_with_context(BusyContext::default()).unwrap();
+    let calls = || producer.context().calls.load(Ordering::Relaxed);
+    assert_eventually(|| {
+        producer.poll(Duration::ZERO);
+        calls() > 0
+    });
+    assert_eq!(calls(), 1);
+}
+
+#[test]
+fn rdkafka_09_poll_leaves_new_reports_for_the_next_one() {
+    let producer: Arc<BaseProducer<_>> =
+        Arc::new(config(&[]).create_with_context(BusyContext::default()).unwrap());
+    producer.context().producer.get_or_init(|| Arc::downgrade(&producer));
+    for _ in 0..1_000 {
+        producer.send(record("first")).unwrap();
+    }
+    producer.purge(PurgeConfig::default().queue());
+    for calls in [1_000, 2_000] {
+        producer.poll(Duration::ZERO);
+        assert_eq!(producer.context().calls.load(Ordering::Relaxed), calls);
     }
 }
 
