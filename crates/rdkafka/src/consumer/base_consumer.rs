@@ -9,15 +9,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use milena::{GroupConsumer, TopicPartition};
-use milena_core::consumer::group::{GroupEvent, RebalanceEvent};
+use milena_core::consumer::group::{GroupEvent, RebalanceEvent, RecordOffsets};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use self::calls::{CommitMode, Consumer};
-use super::commits::StartedCommit;
 use super::member::ConsumerCore;
 use super::partition::ReadStop;
+use super::queues::FetchQueues;
 use crate::background::{CLOSE_TIMEOUT, ExitDelay};
 use crate::client::{Client, ClientEvent};
 use crate::config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel};
@@ -312,10 +312,17 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     pub(super) fn commit_with(
         &self,
         mode: CommitMode,
-        start: impl FnOnce(&Arc<ConsumerCore>) -> StartedCommit,
+        offsets: impl FnOnce(&FetchQueues) -> RecordOffsets,
     ) -> KafkaResult<()> {
         self.core.check_group().map_err(KafkaError::ConsumerCommit)?;
-        let (Some(commit), CommitMode::Sync) = (start(&self.core), mode) else { return Ok(()) };
+        let mut queues = self.core.queues.lock();
+        let offsets = offsets(&queues);
+        if matches!(mode, CommitMode::Async) {
+            self.core.commit_async(&mut queues, offsets);
+            return Ok(());
+        }
+        let Some(commit) = self.core.commit(&mut queues, offsets) else { return Ok(()) };
+        drop(queues);
         let result = self.client.wait(self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT), commit);
         result
             .and_then(Result::ok)

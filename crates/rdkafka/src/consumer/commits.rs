@@ -17,8 +17,22 @@ use crate::client::ClientEvent;
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use crate::{Offset, TopicPartitionList};
 
+/// While this many commits have no result, asynchronous ones are deferred and merged.
+const COMMITS_MAX: usize = 1_000;
+
 /// The result of a commit. None if there was nothing to commit.
-pub(super) type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;
+type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;
+
+/// Returns the stored offsets. For one that needs no commit, it returns the last commit: the coordinator may have another by now.
+pub(super) fn stored_offsets(queues: &FetchQueues) -> RecordOffsets {
+    let stored = queues.partitions.iter().filter_map(|(name, partition)| {
+        let offsets = &partition.offsets;
+        let stored = offsets.stored.as_ref()?;
+        Some((name.clone(), offsets.unsettled().or(offsets.last_sent.as_ref()).unwrap_or(stored).clone()))
+    });
+    stored.collect()
+}
+
 impl ConsumerCore {
     /// Stores the offset after a record. Without an origin, the record is one of the last that the partition has returned.
     ///
@@ -69,16 +83,19 @@ impl ConsumerCore {
         self.commit(queues, changed);
     }
 
-    /// Commits the stored offsets. For one that needs no commit, the last commit is repeated: the coordinator may have another by now.
-    pub(super) fn commit_stored(self: &Arc<Self>) -> StartedCommit {
-        let queues = &mut *self.queues.lock();
-        let stored = queues.partitions.iter().filter_map(|(name, partition)| {
-            let offsets = &partition.offsets;
-            let stored = offsets.stored.as_ref()?;
-            Some((name.clone(), offsets.unsettled().or(offsets.last_sent.as_ref()).unwrap_or(stored).clone()))
-        });
-        let stored = stored.collect();
-        self.commit(queues, stored)
+    /// Like [`commit`](Self::commit), for a caller that does not wait. Above [`COMMITS_MAX`], it only keeps the last offsets.
+    ///
+    /// Refusing the commit instead could lose the program's last one.
+    pub(super) fn commit_async(self: &Arc<Self>, queues: &mut FetchQueues, offsets: RecordOffsets) {
+        // An offset that is going to be refused must not replace a valid one.
+        if self.commits.receiver_count() >= COMMITS_MAX
+            && offsets.iter().all(|(name, (_, origin))| self.is_current(name, *origin))
+        {
+            self.note_sent(queues, &offsets);
+            queues.deferred_commits.extend(offsets);
+        } else {
+            self.commit(queues, offsets);
+        }
     }
 
     /// Starts a commit. Milena retries it, and keeps the order of the calls. The lock of `queues` keeps an older offset from overtaking
@@ -91,18 +108,34 @@ impl ConsumerCore {
         if offsets.is_empty() {
             return None;
         }
-        let mut sent = OffsetsByPartition::new();
-        for (name, offset) in &offsets {
-            sent.insert(name.clone(), offset.0.clone());
+        self.start_deferred_commits(queues);
+        self.note_sent(queues, &offsets);
+        Some(self.start_commit(offsets))
+    }
+
+    /// Each partition gets its own commit, so that one that the member does not own fails alone.
+    pub(super) fn start_deferred_commits(self: &Arc<Self>, queues: &mut FetchQueues) {
+        for deferred in std::mem::take(&mut queues.deferred_commits) {
+            drop(self.start_commit([deferred].into()));
+        }
+    }
+
+    fn note_sent(&self, queues: &mut FetchQueues, offsets: &RecordOffsets) {
+        for (name, offset) in offsets {
             if let Some(partition) =
                 queues.partitions.get_mut(name).filter(|_| self.is_current(name, offset.1))
             {
                 partition.offsets.last_sent = Some(offset.clone());
             }
         }
+    }
+
+    fn start_commit(self: &Arc<Self>, offsets: RecordOffsets) -> JoinHandle<KafkaResult<()>> {
+        let sent: OffsetsByPartition =
+            offsets.iter().map(|(name, (offset, _))| (name.clone(), offset.clone())).collect();
         let (core, running) = (Arc::clone(self), self.commits.subscribe());
         let result = engines::commit(&self.control, offsets);
-        Some(self.runtime.spawn(async move {
+        self.runtime.spawn(async move {
             let result = result.await.map_err(|error| KafkaError::ConsumerCommit(core.events.explain(error)));
             if result.is_ok() {
                 core.note_committed(&sent);
@@ -111,9 +144,13 @@ impl ConsumerCore {
             }
             let list = TopicPartitionList::of(sent.keys().map(|name| (name.clone(), Offset::Invalid)));
             core.events.push(ClientEvent::Commit(result.clone(), list.with_committed(&sent)));
+            // This comes before the drop, so that a close or a lookup also waits for the deferred commits.
+            if core.commits.receiver_count() <= COMMITS_MAX {
+                core.start_deferred_commits(&mut core.queues.lock());
+            }
             drop(running);
             result
-        }))
+        })
     }
 
     fn is_current(&self, name: &TopicPartition, origin: RecordOrigin) -> bool {

@@ -275,6 +275,7 @@ impl ConsumerCore {
         if added.partitions().any(|name| queues.partitions.contains_key(name) && !is_removed(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Conflict.c_name()));
         }
+        self.start_deferred_commits(queues);
         self.auto_commit(queues, &is_removed);
         for name in Vec::from_iter(queues.partitions.keys().filter(|name| is_removed(name)).cloned()) {
             queues.remove(&name);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use milena::TopicPartition;
+use milena_core::consumer::group::RecordOffsets;
 use milena_core::consumer::{ConsumerHandle, FetchOutcome, ResponseCompactor, SparseResponses};
 use milena_core::time::Instant;
 
@@ -21,6 +22,8 @@ use crate::notifier::Notifier;
 pub(super) struct FetchQueues {
     core: ConsumerHandle,
     pub(super) partitions: BTreeMap<TopicPartition, ConsumedPartition>,
+    /// The last offsets of the asynchronous commits that wait for earlier ones to end.
+    pub(super) deferred_commits: RecordOffsets,
     /// The partitions that the program has paused. Like in librdkafka, a pause outlives assignments.
     paused: BTreeSet<TopicPartition>,
     /// The partitions that may have records for the main queue.
@@ -97,6 +100,7 @@ impl FetchQueues {
         Self {
             core: core.clone(),
             partitions: BTreeMap::new(),
+            deferred_commits: RecordOffsets::new(),
             paused: BTreeSet::new(),
             ready: VecDeque::new(),
             split: BTreeMap::new(),

@@ -62,6 +62,27 @@ fn rdkafka_14_commits_are_retried_in_order() {
     assert_eq!(first_offset(&consumer.committed(LONG).unwrap()), Offset::Offset(7));
 }
 
+/// The last commit is either one of the merged ones, or a blocking one that they must not overtake.
+#[test]
+fn rdkafka_14_commits_above_the_limit_are_merged() {
+    let cluster = TestCluster::new(1, 1);
+    let loading = [RDKafkaRespErr::RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS; 1_000];
+    for (blocking, last, callbacks) in [(None, 7, 1_001), (Some(3), 3, 1_002)] {
+        let consumer = cluster.consumer(1, &[]);
+        cluster.0.request_errors(RDKafkaApiKey::OffsetCommit, &loading);
+        for offset in (7..3_000).rev() {
+            consumer.commit(&list(1, Offset::Offset(offset)), CommitMode::Async).unwrap();
+        }
+        cluster.0.clear_request_errors(RDKafkaApiKey::OffsetCommit);
+        if let Some(offset) = blocking {
+            consumer.commit(&list(1, Offset::Offset(offset)), CommitMode::Sync).unwrap();
+        }
+        assert_eq!(first_offset(&consumer.committed(LONG).unwrap()), Offset::Offset(last));
+        assert!(consumer.poll(SHORT).is_none());
+        assert_eq!(consumer.context().log.lock().matches("commit result: Ok").count(), callbacks);
+    }
+}
+
 #[test]
 fn rdkafka_15_seek_and_pause_take_effect_at_once() {
     let cluster = TestCluster::new(1, 1);

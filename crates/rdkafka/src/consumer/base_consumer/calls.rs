@@ -12,7 +12,7 @@ use milena_core::producer::{ConsumedOffset, TransactionOffsets};
 
 use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext};
 use crate::client::Client;
-use crate::consumer::member::ConsumerCore;
+use crate::consumer::commits::stored_offsets;
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use crate::groups::GroupList;
 use crate::message::BorrowedMessage;
@@ -26,6 +26,8 @@ pub enum CommitMode {
     /// It blocks.
     Sync,
     /// Only [`ConsumerContext::commit_callback`] gets the result.
+    ///
+    /// While 1,000 commits have no result, later ones are merged: only the last offset of each partition is sent and reported.
     Async,
 }
 
@@ -170,18 +172,17 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     fn commit(&self, offsets: &TopicPartitionList, mode: CommitMode) -> KafkaResult<()> {
         let offsets =
             offsets.to_commit().into_iter().map(|(name, offset)| (name, (offset, RecordOrigin::default())));
-        self.base_consumer().commit_with(mode, |core| core.commit(&mut core.queues.lock(), offsets.collect()))
+        self.base_consumer().commit_with(mode, |_| offsets.collect())
     }
 
     /// Commits the stored offsets. It is no error if there are none.
     fn commit_consumer_state(&self, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer().commit_with(mode, ConsumerCore::commit_stored)
+        self.base_consumer().commit_with(mode, stored_offsets)
     }
 
     /// Commits the offset after this record.
     fn commit_message(&self, message: &BorrowedMessage<'_>, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer()
-            .commit_with(mode, |core| core.commit(&mut core.queues.lock(), [message.next_offset()].into()))
+        self.base_consumer().commit_with(mode, |_| [message.next_offset()].into())
     }
 
     /// Stores `offset + 1` for the next commit.
