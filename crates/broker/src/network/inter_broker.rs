@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 
+use super::connection::LARGE_BUFFER_KEPT_FOR;
 use super::listener_security::{BrokerLogin, ListenerSecurity};
 use crate::faults::{FaultyStream, Host};
 use crate::metadata_cache::BrokerInfo;
@@ -32,12 +33,16 @@ pub(crate) use crate::faults::BROKER_CLIENT_ID;
 
 /// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes` plus one batch that may exceed it.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
+/// The buffer of a larger response is freed when no such response has come for [`LARGE_BUFFER_KEPT_FOR`].
+const SMALL_RESPONSE_BYTES: usize = 16 * 1024;
 
 /// A connection to another broker for one request at a time. After a timeout, drop it: the response may still arrive.
 #[derive(Debug)]
 pub(crate) struct InterBrokerConnection {
     stream: Box<dyn Stream>,
     received: BytesMut,
+    /// When the last large response was complete. `received` still has its size.
+    large_response_at: Option<Instant>,
     frames: FrameReader,
     next_correlation_id: i32,
 }
@@ -45,7 +50,7 @@ pub(crate) struct InterBrokerConnection {
 impl InterBrokerConnection {
     pub(super) fn new(stream: Box<dyn Stream>) -> Self {
         let frames = FrameReader::new(MAX_RESPONSE_BYTES);
-        Self { stream, received: BytesMut::new(), frames, next_correlation_id: 0 }
+        Self { stream, received: BytesMut::new(), large_response_at: None, frames, next_correlation_id: 0 }
     }
 
     /// Sends a request and waits for its response. After an error, the connection cannot be used any more.
@@ -61,6 +66,9 @@ impl InterBrokerConnection {
         version: i16,
         encode: EncodeRequest<'_>,
     ) -> io::Result<Decoder> {
+        if self.large_response_at.take_if(|at| at.elapsed() >= LARGE_BUFFER_KEPT_FOR).is_some() {
+            self.received = BytesMut::from(&self.received[..]);
+        }
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
         let frame = encode(id).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
@@ -68,15 +76,19 @@ impl InterBrokerConnection {
             self.stream.write_all(chunk).await?;
         }
         self.stream.flush().await?;
-        let mut decoder = loop {
+        let response = loop {
             match self.frames.next_frame(&mut self.received).map_err(invalid)? {
-                Some(frame) => break Decoder::new(frame),
+                Some(frame) => break frame,
                 None if self.stream.read_buf(&mut self.received).await? == 0 => {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
                 None => {}
             }
         };
+        if response.len() > SMALL_RESPONSE_BYTES {
+            self.large_response_at = Some(Instant::now());
+        }
+        let mut decoder = Decoder::new(response);
         let answered = decode_response_header(&mut decoder, api, version).map_err(invalid)?;
         if answered != id {
             return Err(invalid(format!("the response has correlation id {answered}: expected {id}")));
@@ -335,6 +347,22 @@ mod tests {
             // Each call is polled only once, so none can time out and free its connection.
             assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
             timeout(Duration::from_secs(30), silent.accept()).await.unwrap().unwrap();
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unused_buffer_of_a_large_response_is_freed() {
+        const LARGE: usize = 100_000;
+        let (stream, mut peer) = tokio::io::duplex(2 * LARGE);
+        let mut connection = InterBrokerConnection::new(Box::new(stream));
+        let encode = |id| encode_request(&WriteTxnMarkersRequest::default(), 1, id, None);
+        for (id, bytes, is_kept) in [(0, LARGE, true), (1, 10, true), (2, 10, false)] {
+            peer.write_i32(i32::try_from(size_of::<i32>() + bytes).unwrap()).await.unwrap();
+            peer.write_i32(id).await.unwrap();
+            peer.write_all(&vec![0; bytes]).await.unwrap();
+            connection.exchange(ApiKey::WriteTxnMarkers, 1, &encode).await.unwrap();
+            assert_eq!(connection.received.try_reclaim(LARGE / 2), is_kept, "response {id}");
+            sleep(LARGE_BUFFER_KEPT_FOR * 2 / 3).await;
         }
     }
 
