@@ -303,7 +303,8 @@ impl<S: CoordinatorShard> RuntimeDeps<S> {
     }
 }
 
-const READ_CHUNK_BYTES: usize = 4 * 1024 * 1024;
+/// Small, so that the memory for loading does not grow with the log. The process may keep a large buffer after its use.
+const READ_CHUNK_BYTES: usize = 64 * 1024;
 /// The largest decompressed batch. Brokers do not accept batches near this size.
 const MAX_BATCH_INFLATED: usize = 64 * 1024 * 1024;
 
@@ -427,6 +428,21 @@ mod tests {
         fn on_loaded(_: &mut ShardContext<'_, Self>) {}
 
         fn on_timer(_: &mut ShardContext<'_, Self>, (): ()) {}
+    }
+
+    /// Each key is a slice of the buffer that it was read into.
+    #[test]
+    fn load_reads_a_long_log_in_small_parts() {
+        let manager = leader_on(&FaultyFileSystem::new(MemoryFileSystem::shared()), &[]);
+        let partition = manager.partition("t", 0).unwrap();
+        for (key, bytes) in [("a", 40_000), ("b", 200_000), ("c", 40_000)] {
+            let (mut batch, value) = (BatchBuilder::new(Vec::new()), vec![0_u8; bytes]);
+            batch.append(10, Some(key.as_bytes()), Some(value.as_slice()), &[]);
+            append(&partition, batch.seal(Seal::default()).into(), AppendOrigin::Client);
+        }
+        let (keys, _) = load::<KeyShard>(&partition).unwrap();
+        assert_eq!(keys, BTreeSet::from(["a", "b", "c"].map(Bytes::from)));
+        assert!(keys.iter().all(Bytes::is_unique), "two batches were read into one buffer");
     }
 
     #[test]
