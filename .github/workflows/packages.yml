@@ -50,7 +50,7 @@ jobs:
           rustup target add "$TARGET"
       - name: Install the C compiler for musl
         if: runner.os == 'Linux'
-        run: python3 -m pip install ziglang==0.17.1 cargo-zigbuild==0.24.1
+        run: python3 -m pip install ziglang==0.15.2 cargo-zigbuild==0.24.1
       - name: Build, try and pack the command
         run: packaging/release "$TARGET" verify tarball deb wheel jar npm
       - name: Test the packages in empty projects
