@@ -102,8 +102,13 @@ struct BusyContext {
 impl ClientContext for BusyContext {
     fn stats_raw(&self, _: &[u8]) {
         if self.calls.fetch_add(1, Ordering::Relaxed) == 0 {
-            // This stands for work that takes longer than statistics.interval.ms.
-            std::thread::sleep(10 * SHORT);
+            // The callback lasts for several intervals, as a second producer counts them.
+            let clock: BaseProducer<_> =
+                config(&[("statistics.interval.ms", "1")]).create_with_context(Recorder::default()).unwrap();
+            assert_eventually(|| {
+                clock.poll(Duration::ZERO);
+                clock.context().history.lock().len() >= 3
+            });
         }
     }
 }
