@@ -46,7 +46,10 @@ impl Cluster {
         wire::create_topic(&self.bootstrap, &name, placement)?;
         let positions =
             (0..placement.partitions() as i32).map(|id| (TopicPartition::new(&*name, id), 0)).collect();
-        Ok(Topic { name, cluster: self.clone(), positions: Mutex::new(positions) })
+        let topic = Topic { name, cluster: self.clone(), positions: Mutex::new(positions) };
+        // Kafka names a leader before that has the log. It could then refuse a producer's first batch, and accept the second.
+        topic.read_new()?.expect(0)?;
+        Ok(topic)
     }
 
     fn cpu_s(&self) -> Result<f64> {
