@@ -61,6 +61,13 @@ async fn handle_batch(
         attempt.send(Sink::Batch(&batch), OUTPUT, Some(InputId::of(&record))).await?;
     }
     program.work().await;
+    // Habits from a loop without a session. They must not separate the offsets from the results.
+    if program.has("rewinds-in-a-batch") {
+        control.rewind();
+    }
+    if program.has("commits-in-a-batch") {
+        drop(control.commit_async());
+    }
     if program.does("closes-from-other-task", 40) {
         control.close();
     }
