@@ -125,6 +125,8 @@ impl TransactSession {
     /// Returns a handle that can pause partitions or end the session from other tasks.
     ///
     /// A seek in a partition of the current batch is part of its transaction: it takes effect with the commit, and an abort discards it.
+    ///
+    /// Only the session commits offsets: a commit of the control fails with [`ErrorKind::Refused`], also in a rebalance listener.
     pub fn control(&self) -> GroupControl {
         self.consumer.control()
     }

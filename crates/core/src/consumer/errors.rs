@@ -89,6 +89,13 @@ pub(crate) fn commit_not_owned(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
 }
 
+/// A commit outside of the session's transactions could pass an aborted batch, or overwrite the offsets of a later one.
+pub(crate) fn commit_outside_transaction() -> Error {
+    let text =
+        "the offsets were not committed: a session commits them in its transactions, so remove this commit";
+    Error::new(ErrorKind::Refused, Fault::Caller, text)
+}
+
 /// The offset is of a deleted topic. It would skip records of the new topic with that name.
 pub(crate) fn commit_of_deleted_topic(partition: &TopicPartition) -> Error {
     let text =

@@ -171,6 +171,28 @@ async fn transactions_16_seek_is_part_of_the_transaction() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transactions_16_commit_of_the_control_is_refused() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
+    let control = session.control();
+    let batch = copy(&mut session).await?;
+    let record = batch.records().next().ok_or("no record")??;
+    for refused in [
+        control.commit().await,
+        control.commit_async().await,
+        control.commit_record(&record).await,
+        control.commit_offsets([(first(), 1_i64)]).await,
+    ] {
+        assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::Refused));
+    }
+    drop(batch);
+    assert!(is_committed(copy(&mut session).await?).await?);
+    assert_eq!(results(&broker).await?, ["0"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn transactions_16_unsafe_consumer_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     assert!(

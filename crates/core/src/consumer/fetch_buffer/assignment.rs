@@ -99,6 +99,11 @@ impl FetchBuffer {
         self.with(|state| state.is_transactional = true);
     }
 
+    /// Whether a `TransactLoop` reads. Only that loop may then commit and rewind.
+    pub(in crate::consumer) fn is_transactional(&self) -> bool {
+        self.with(|state| state.is_transactional)
+    }
+
     /// Runs the seek that has waited for a commit. Returns whether there was one.
     pub(in crate::consumer) fn run_deferred_seek(&self, partition: &TopicPartition) -> bool {
         self.with(|state| {

@@ -410,6 +410,9 @@ impl GroupHandle {
 
     fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit> {
         let buffer = &self.consumer.buffer;
+        if buffer.is_transactional() {
+            return Err(errors::commit_outside_transaction());
+        }
         let has_old_reader =
             |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
         let offsets: RecordOffsets = match scope {
