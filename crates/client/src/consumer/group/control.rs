@@ -38,6 +38,8 @@ impl AsRef<Self> for GroupControl {
 impl GroupControl {
     /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
     /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again.
+    ///
+    /// It has no effect in a [`TransactSession`](crate::producer::TransactSession), which rewinds by itself: drop the batch instead.
     pub fn rewind(&self) {
         if self.clock.process.is_forked() {
             return;

@@ -193,6 +193,22 @@ async fn transactions_16_commit_of_the_control_is_refused() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn transactions_16_rewind_in_a_batch_repeats_nothing() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..2).await?;
+    let consumer = subscribed(member(&broker).set("max.poll.records", "1"))?;
+    let mut session = TransactSession::new(consumer, producer(&broker, "a").await?)?;
+    let control = session.control();
+    for _ in 0..2 {
+        let batch = copy(&mut session).await?;
+        control.rewind();
+        assert!(is_committed(batch).await?);
+    }
+    assert_eq!(results(&broker).await?, ["0", "1"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn transactions_16_unsafe_consumer_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     assert!(

@@ -576,7 +576,15 @@ impl GroupHandle {
     }
 
     /// Moves all partitions back to their last commit, or to where the consumer has started them. This needs no request.
+    ///
+    /// It has no effect in a [`TransactLoop`](super::TransactLoop): the open transaction would commit its results without their offsets.
     pub fn rewind(&self) {
+        if !self.consumer.buffer.is_transactional() {
+            self.rewind_uncommitted();
+        }
+    }
+
+    pub(super) fn rewind_uncommitted(&self) {
         let buffer = &self.consumer.buffer;
         for (partition, ..) in buffer.uncommitted() {
             buffer.rewind(&partition, false);

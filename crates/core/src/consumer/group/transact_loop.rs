@@ -38,7 +38,7 @@ impl TransactLoop {
             Err(TransactionError::Abortable(_)) => {}
             result => result?,
         }
-        self.group.rewind();
+        self.group.rewind_uncommitted();
         Ok(())
     }
 
@@ -92,7 +92,7 @@ impl TransactLoop {
         }
         match self.transactions.commit_or_abort().await {
             Err(TransactionError::Abortable(failure)) => {
-                self.group.rewind();
+                self.group.rewind_uncommitted();
                 if failure.is_temporary {
                     Ok(Some(failure))
                 } else {
