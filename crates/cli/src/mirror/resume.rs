@@ -58,6 +58,8 @@ pub(super) async fn resume(
         stored.context("cannot read the checkpoints (--checkpoint-group)")?.pop().unwrap_or_default();
     let target_logs = target_logs(target, &ids, ids.iter().any(|id| stored.contains_key(id))).await?;
     let starts = list_offsets(&source.admin, &ids, OffsetSpec::Earliest).await?;
+    // Read these first, so that a record that is written meanwhile does not look like an open transaction.
+    let high_watermarks = list_offsets(&source.admin, &ids, OffsetSpec::Latest).await?;
     let ends = source.committed_ends(&ids).await?;
     let topic_ids = topics.iter().flat_map(|topic| topic.partitions.iter().map(|_| topic.id.to_string()));
     let (mut partitions, mut unknown) = (BTreeMap::new(), Vec::new());
@@ -106,6 +108,13 @@ pub(super) async fn resume(
     }
     refuse_unknown(&unknown)?;
     for (id, MirroredPartition { checkpoint, source_log, .. }) in &mut partitions {
+        if let Some(high_watermark) = high_watermarks.get(id).filter(|offset| **offset > source_log.end) {
+            say(&format!(
+                "{id}: the offsets [{}, {high_watermark}) are not copied, because a transaction is open there. Run the command \
+                 again when it has ended",
+                source_log.end
+            ));
+        }
         if checkpoint.source.end < source_log.start {
             say(&format!(
                 "{id}: the source has deleted the offsets [{}, {}) before they were copied",

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use milena::{Admin, TopicPartition};
+use milena::{Admin, Producer, Record, TopicPartition};
 use rustix::process::Signal;
 
 use crate::support::{Sandbox, earthquakes, words};
@@ -218,6 +218,23 @@ fn command_05_each_field_of_each_skipped_record_is_compared() {
         let error = sandbox.run(&["mirror", "-t", "t", "--to", target]).error(1);
         assert!(error.contains("does not match the source") && !error.contains("delete"), "{error}");
     }
+}
+
+#[test]
+fn command_05_offsets_behind_an_open_transaction_are_named() {
+    let sandbox = Sandbox::new();
+    let (_broker, bootstrap) = sandbox.broker("0");
+    produce(&sandbox, "data", "a\n");
+    let finished = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let builder = Producer::builder(&*bootstrap).transactional("x");
+        let mut producer = builder.set("transaction.timeout.ms", "600000").build().await.unwrap();
+        let transaction = producer.begin().await.unwrap();
+        transaction.send_with_delivery(Record::to("t").value("open")).await.unwrap().await.unwrap();
+        produce(&sandbox, "data", "b\n");
+        sandbox.run(&words(MIRROR))
+    });
+    assert!(finished.stderr.contains("t-0: the offsets [1, 3) are not copied"), "{}", finished.stderr);
+    assert_eq!(copied(&sandbox), "a\n");
 }
 
 #[test]
