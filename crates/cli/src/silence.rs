@@ -32,7 +32,8 @@ pub(crate) fn report_silence(cluster: &Cluster, metadata: MetadataWatch, limit: 
     tokio::spawn(async move {
         sleep(SILENCE).await;
         let view = metadata.view();
-        if view.closed || !view.cluster.is_bootstrap() {
+        // A client that has lost its brokers is back at the bootstrap list, although they have responded.
+        if view.closed || view.version > 0 {
             return;
         }
         let failures = view.cluster.nodes().map(|node| {
