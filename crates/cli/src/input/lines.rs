@@ -114,7 +114,7 @@ impl<R: Read> ChunkReader<R> {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
             }
             if filled == buffer.len() {
-                buffer.resize(filled * 2, 0);
+                buffer.resize((filled * 2).min(MAX_LINE + 1), 0);
             }
         }
     }
