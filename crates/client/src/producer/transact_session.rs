@@ -47,7 +47,7 @@ use crate::error::{Error, ErrorKind, Fault, Result};
 /// outside of Kafka can happen more than once. A larger max.poll.records gives larger transactions, and more records per second.
 ///
 /// With `auto.offset.reset=latest`, the session commits where a partition starts before it returns the first record. So a restart skips
-/// nothing.
+/// nothing. Every metadata.max.age.ms, it commits the offsets of quiet partitions again, so that the broker does not let them expire.
 ///
 /// Without `transaction.version=2` (Kafka 4.0), the coordinator fences a producer that cannot reach it when transaction.timeout.ms
 /// ends. That error is fatal: build a new session.

@@ -79,6 +79,8 @@ struct BufferState {
     /// Whether a `TransactLoop` reads. A seek then waits for the transaction that has records of its partition, and records wait
     /// for the commit of their partition's start.
     is_transactional: bool,
+    /// Whether the next transaction must commit the unchanged offsets too.
+    is_renewal_due: bool,
     reader: SharedReader,
     /// Whether each partition has its own reader, instead of `reader`.
     is_split: bool,

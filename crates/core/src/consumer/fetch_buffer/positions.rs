@@ -3,13 +3,16 @@
 //! A consumer in transactions must also commit start positions, although it has read no record (transactions_80). With
 //! auto.offset.reset=latest or by_duration, the start depends on the time. If the group does not get it, the next member starts later,
 //! and skips the records in between.
+//!
+//! It must also renew the offsets of quiet partitions (transactions_82). With KIP-848, and for a group without members, an offset
+//! expires offsets.retention.minutes after its commit, however active the consumer is.
 
 use std::ops::Bound;
 
 use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 
-use super::buffered_partition::{BufferedPartition, PartitionProgress, Received};
+use super::buffered_partition::{BufferedPartition, PartitionHealth, PartitionProgress, Received};
 use super::{BufferState, FetchBuffer};
 use crate::cluster::TopicPartition;
 use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, OffsetReset, RecordOrigin};
@@ -320,6 +323,34 @@ impl FetchBuffer {
             state.partitions.iter().filter_map(start_of).collect()
         })
     }
+
+    /// Makes the next transaction renew the unchanged offsets, and wakes a `TransactLoop` that waits for records.
+    pub(in crate::consumer) fn begin_renewal(&self) {
+        self.with(|state| {
+            state.is_renewal_due = true;
+            if state.is_transactional {
+                state.wakers.extend(state.reader.waker.take());
+            }
+        });
+    }
+
+    /// Notes that a transaction has taken the offsets to renew.
+    pub(in crate::consumer) fn end_renewal(&self) {
+        self.with(|state| state.is_renewal_due = false);
+    }
+
+    /// Returns the positions that the group has already, with their topic ids. Empty unless a renewal is due.
+    pub(in crate::consumer) fn offsets_to_renew(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+        self.with(|state| {
+            if !state.is_renewal_due {
+                return Vec::new();
+            }
+            let offset_of = |(partition, buffered): (&TopicPartition, &BufferedPartition)| {
+                Some((partition.clone(), buffered.renewable_offset()?, buffered.progress.topic_id))
+            };
+            state.partitions.iter().filter_map(offset_of).collect()
+        })
+    }
 }
 
 impl BufferedPartition {
@@ -329,5 +360,13 @@ impl BufferedPartition {
             matches!(config.offset_reset, Some(OffsetReset::Latest | OffsetReset::ByDuration(_)));
         let is_start = depends_on_time && self.progress.uncommitted().is_none();
         self.progress.position.filter(|position| is_start && self.group_offset != Some(position.offset))
+    }
+
+    /// Returns the position, if no record was returned since the last commit and the group has this offset.
+    fn renewable_offset(&self) -> Option<FetchPosition> {
+        // Only a fetch shows in time that the topic was created again, and older brokers commit by name.
+        let is_fetched = self.is_readable() && self.health == PartitionHealth::Good;
+        let is_quiet = is_fetched && self.progress.uncommitted().is_none();
+        self.progress.position.filter(|position| is_quiet && self.group_offset == Some(position.offset))
     }
 }

@@ -32,6 +32,10 @@ const REFRESH_TIME: Duration = Duration::from_millis(200);
 /// A close keeps this part of its time for leaving the group, if the last commit does not end.
 const LEAVE_SHARE: u32 = 4;
 
+/// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (transactions_82).
+const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(20);
+const RENEWAL_INTERVAL_MAX: Duration = Duration::from_hours(1);
+
 /// What helps after a commit has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Remedy {
@@ -76,6 +80,8 @@ pub(super) struct CommitManager {
     auto_commit_at: Instant,
     /// Whether metadata was requested for the next auto-commit.
     has_requested_metadata: bool,
+    /// When transactions must renew the unchanged offsets. None before the first turn.
+    renew_at: Option<Instant>,
     /// When a close stops waiting for commits, and lets the member leave.
     leave_at: Instant,
     is_closing: bool,
@@ -97,6 +103,7 @@ impl CommitManager {
             last_error: None,
             auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
             has_requested_metadata: false,
+            renew_at: config.auto_commit.then_some(Instant::FAR_FUTURE),
             leave_at: Instant::FAR_FUTURE,
             is_closing: false,
         }
@@ -129,6 +136,15 @@ impl CommitManager {
             let (waited, cluster) = (turn.now - call.called_at, turn.client.metadata.cluster());
             call.slot.complete(Err(errors::commit_timed_out(waited, &cause, cluster)));
         }
+    }
+
+    /// Begins a renewal of the offsets if one is due. Returns the time of the next one.
+    fn schedule_renewal(&mut self, turn: &ConsumerTurn<'_>) -> Instant {
+        if self.renew_at.take_if(|at| *at <= turn.now).is_some() {
+            turn.state.buffer.begin_renewal();
+        }
+        let max_age = self.config.consumer.client.metadata_max_age;
+        *self.renew_at.get_or_insert(turn.now + max_age.clamp(RENEWAL_INTERVAL_MIN, RENEWAL_INTERVAL_MAX))
     }
 
     /// Returns the handled offsets, if auto-commit is due.
@@ -376,6 +392,7 @@ impl RequestManager<ConsumerState> for CommitManager {
             None => self.auto_commit_at,
         };
         let poll_at = if turn.now < self.leave_at { commit_at.min(self.leave_at) } else { commit_at };
+        let poll_at = poll_at.min(self.schedule_renewal(turn));
         self.calls.front().map_or(poll_at, |call| call.deadline.min(poll_at))
     }
 

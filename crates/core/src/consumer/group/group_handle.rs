@@ -488,12 +488,12 @@ impl GroupHandle {
 
 /// Transactions.
 impl GroupHandle {
-    /// Whether a start position must be committed, and no rebalance is in the way (transactions_80).
+    /// Whether a start must be committed (transactions_80) or an offset renewed (transactions_82), and no rebalance is in the way.
     pub(super) fn has_start_to_commit(&self) -> bool {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         let may_commit = state.events.is_empty() && (!is_subscribed || state.member.has_generation());
-        may_commit && !self.unsaved_starts().is_empty()
+        may_commit && !(self.unsaved_starts().is_empty() && self.offsets_to_renew().is_empty())
     }
 
     /// Leaves out the starts in topics that were created again, because their commit would fail.
@@ -506,7 +506,17 @@ impl GroupHandle {
         starts
     }
 
-    /// Returns the positions that have moved since the last commit and the unsaved starts, with the membership.
+    /// Leaves out the offsets of topics that were deleted or created again, because their commit would fail.
+    fn offsets_to_renew(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+        let mut offsets = self.consumer.buffer.offsets_to_renew();
+        offsets.retain(|(partition, _, id)| {
+            let view = self.consumer.metadata().view();
+            view.cluster.topic(&partition.topic).is_some_and(|topic| id.is_zero() || topic.id == *id)
+        });
+        offsets
+    }
+
+    /// Returns the positions that have moved since the last commit, the unsaved starts and the offsets to renew, with the membership.
     ///
     /// # Errors
     /// The consumer uses auto-commit or partition readers, or another member may have received the same records. The transaction must be
@@ -527,8 +537,13 @@ impl GroupHandle {
         let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
         let moved: SortedSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
         positions.extend(self.unsaved_starts());
-        positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
+        if !is_subscribed || state.member.has_generation() {
+            // Only this transaction tries it, so an offset that the coordinator refuses cannot stop the other partitions.
+            positions.extend(self.offsets_to_renew());
+            buffer.end_renewal();
+        }
+        positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
         // The coordinator would accept offsets without a generation from any consumer.
         let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
         if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone())) {

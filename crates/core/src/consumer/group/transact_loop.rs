@@ -42,13 +42,14 @@ impl TransactLoop {
         Ok(())
     }
 
-    /// Whether a partition returns no records until [`commit_starts`](Self::commit_starts) has succeeded. A waiting poll is woken then.
+    /// Whether a partition returns no records until [`commit_starts`](Self::commit_starts) has succeeded, or the offsets of quiet
+    /// partitions must be renewed. A waiting poll is woken then.
     pub fn has_start_to_commit(&self) -> bool {
         self.group.has_start_to_commit()
     }
 
-    /// Commits where partitions start, in a transaction without records. A delayed OffsetCommit could overwrite later offsets, but the
-    /// coordinator refuses a delayed transaction.
+    /// Commits where partitions start, and the offsets to renew, in a transaction without records. A delayed OffsetCommit could
+    /// overwrite later offsets, but the coordinator refuses a delayed transaction.
     ///
     /// # Errors
     /// Those of [`commit`](Self::commit).

@@ -297,6 +297,26 @@ fn consumer_96_start_in_a_deleted_topic_is_not_committed() {
     assert_eq!(starts(&world).ok(), Some(0));
 }
 
+/// The coordinator would delete them when the group is empty for a moment, and the next member would repeat or skip records.
+#[test]
+fn transactions_82_quiet_offsets_are_renewed() {
+    let mut world = World::new(2);
+    world.append(3);
+    world.group().committed.extend([(partition(0), 3), (partition(1), 3)]);
+    world.add(&[ASSIGNED, ("metadata.max.age.ms", "30000"), ("enable.auto.commit", "false")]);
+    world.settle();
+    let offsets = |world: &World| -> Option<Vec<i64>> {
+        let all = world.members[0].handle.transaction_offsets().ok()?;
+        Some(all.offsets.iter().map(|consumed| consumed.offset).collect())
+    };
+    world.run(secs(2));
+    for _ in 0..2 {
+        assert_eq!(offsets(&world), Some(Vec::new()));
+        world.run(secs(30));
+        assert_eq!(offsets(&world), Some(vec![3, 3]));
+    }
+}
+
 #[test]
 fn consumer_74_only_a_lasting_denial_of_heartbeats_is_reported() {
     for (times, is_reported) in [(1, false), (99, true)] {
