@@ -52,6 +52,8 @@ MISTAKES = {
     "acks-1": ("unreplicated-leader-dies", "lost", "acks=1"),
     "no-idempotence": ("lost-acknowledgements", "twice", "enable.idempotence"),
     "commit-first": ("client-crashes", "missing", "Commit an offset only after"),
+    "slow-automatic-commits": ("client-crashes", "missing", "Commit an offset only after"),
+    "ignored-failure": ("outage", "missing", "Check the result of each send"),
     "no-close": ("rolling-restart", "left-open", "Close"),
     "new-transactional-id": ("client-crashes", "left-open", "transactional.id"),
     "unfinished-transaction": ("rolling-restart", "left-open", "transaction"),

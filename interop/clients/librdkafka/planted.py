@@ -14,6 +14,8 @@ producer_settings = {
     "acks-1": {"acks": 1},
     "no-idempotence": {"enable.idempotence": False},
     "commit-first": {"enable.idempotence": True},
+    "slow-automatic-commits": {"enable.idempotence": True},
+    "ignored-failure": {"enable.idempotence": True, "message.timeout.ms": 8000},
     "no-close": {"enable.idempotence": True},
     # The next run has another id, so it does not abort the transaction of a run that has crashed.
     "new-transactional-id": {"transactional.id": str(uuid.uuid4())},
@@ -39,10 +41,10 @@ def stop(*_):
     running = False
 
 
-def write_invoices(orders):
+def write_invoices(orders, timeout=-1):
     for order in orders:
         producer.produce("invoices", key=order.key(), value=order.value(), callback=delivered)
-    producer.flush()
+    producer.flush(timeout)
 
 
 def commit():
@@ -67,7 +69,8 @@ note("started")
 producer = Producer(common | producer_settings)
 if is_transactional:
     producer.init_transactions()
-consumer = Consumer(common | {"group.id": "billing", "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+commits = {"enable.auto.commit": mistake == "slow-automatic-commits", "auto.commit.interval.ms": 10_000}
+consumer = Consumer(common | commits | {"group.id": "billing", "auto.offset.reset": "earliest"})
 consumer.subscribe(["orders"])
 while running:
     orders = [order for order in consumer.consume(500, 0.1) if not order.error()]
@@ -77,6 +80,8 @@ while running:
         continue
     if is_transactional:
         transact(orders)
+    elif mistake == "slow-automatic-commits":
+        write_invoices(orders, timeout=0)
     elif mistake == "commit-first":
         commit()
         write_invoices(orders)
@@ -90,5 +95,6 @@ if mistake == "unfinished-transaction":
     note("began")
     producer.produce("invoices", key="total", value="the last line of the day", callback=delivered)
     producer.flush()
+producer.flush()
 consumer.close()
 note("closed")
