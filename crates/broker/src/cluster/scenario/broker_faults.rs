@@ -232,10 +232,19 @@ impl Stage<'_> {
 
     pub(super) async fn outage(&mut self) -> Result<(), Halt> {
         let work = self.wait_for_any_work().await?;
+        // The input is away too. So a program that writes only what it reads must have a write in flight, or none of its writes fails.
+        let mut held = None;
+        if work.iter().any(is_write) {
+            let fault =
+                self.cluster.intercept(Intercept::on(ApiKey::Produce), InterceptAction::lose_request())?;
+            self.wait_for_need(|_| fault.hits() > Some(0)).await;
+            held = Some(fault);
+        }
         let mut since = 0;
         for id in self.cluster.running() {
             since = self.kill(id)?;
         }
+        drop(held);
         sleep(self.hold.unwrap_or(OUTAGE_HOLD)).await;
         self.finish(&work, since).await?;
         self.expect_use(&work, since)

@@ -33,7 +33,7 @@ pub enum Scenario {
     ///
     /// [`Program`]: crate::Program
     ClientCrashes,
-    /// All brokers are away for 10 s.
+    /// All brokers are away for 10 s. If the client writes, that begins during a write.
     Outage,
 }
 

@@ -86,6 +86,28 @@ async fn check_01_lost_acknowledgements_double_records_on_one_broker() {
     assert_eq!(cluster.report().exactly_once().await.unwrap().verdict, Verdict::Failed);
 }
 
+/// Like a program whose input is away too, the producer begins no write after the kill.
+#[tokio::test]
+async fn check_01_outage_begins_during_a_write() {
+    let cluster = start(1).await;
+    cluster.start_journal();
+    let was_killed =
+        || cluster.journal.copy().unwrap().faults.iter().any(|fault| fault.what.starts_with("kill"));
+    let producer = async {
+        let mut pace = interval(Duration::from_millis(40));
+        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while send(&cluster, "t", "a", 1).await {
+            pace.tick().await;
+            assert!(!was_killed(), "no write was in flight");
+        }
+    };
+    let play = cluster.play(Scenario::Outage, "t");
+    tokio::select! {
+        () = producer => {}
+        played = play => panic!("no write has failed: {played:?}"),
+    }
+}
+
 #[tokio::test]
 async fn check_03_kill_does_not_count_as_a_close_by_the_client() {
     let cluster = start(1).await;
