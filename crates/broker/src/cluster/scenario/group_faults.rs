@@ -11,12 +11,17 @@ use crate::faults::journal::{ClientRole, Coordinated, Hindrance, JournalStatus, 
 use crate::faults::{FaultGuard, Intercept, InterceptAction};
 
 const REBALANCE_HOLD: Duration = Duration::from_secs(2);
-/// How long writes are held for a commit that passes them. Most libraries commit every 5 s.
-const CRASH_HOLD: Duration = Duration::from_secs(6);
+/// Most libraries commit this often.
+const USUAL_COMMIT_INTERVAL_MS: Millis = 5_000;
 /// A commit in this time after the first held write may be from before it.
 const COMMIT_MARGIN_MS: Millis = 300;
 /// The brokers read the last requests of a killed program in this time.
 const LAST_REQUESTS: Duration = Duration::from_millis(300);
+
+/// How long writes are held for a commit that passes them. The time until a client's first commit shows its interval.
+fn crash_hold(time_to_first_commit: Millis) -> Duration {
+    Duration::from_millis(time_to_first_commit.max(USUAL_COMMIT_INTERVAL_MS)) + Duration::from_secs(1)
+}
 
 impl Stage<'_> {
     /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of `work`.
@@ -84,12 +89,9 @@ impl Stage<'_> {
     pub(super) async fn client_crashes(&mut self) -> Result<(), Halt> {
         let work = self.wait_for_any_work().await?;
         let commit = self.wait_for_commit(&work).await?;
-        let client_id = self
-            .status()
-            .clients
-            .get(commit.client.0)
-            .map(|client| client.name.id.clone())
-            .unwrap_or_default();
+        let client = self.status().clients.get(commit.client.0).cloned().unwrap_or_default();
+        let hold = crash_hold(commit.at.saturating_sub(client.first_request_at.max(self.began_at)));
+        let client_id = client.name.id;
         // A transaction must have records in the log to block readers. So its end is held, and not its writes.
         let is_transaction = matches!(commit.of, Coordinated::Transaction(_));
         let mut intercept = Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce });
@@ -109,7 +111,7 @@ impl Stage<'_> {
             let has_committed = |status: &JournalStatus| {
                 status.commits.iter().any(|last| last.of == commit.of && last.at > after)
             };
-            self.until(self.hold.unwrap_or(CRASH_HOLD), has_committed).await;
+            self.until(self.hold.unwrap_or(hold), has_committed).await;
         }
         if self.program.is_some() {
             return self.restart_program(held).await;
@@ -136,5 +138,15 @@ impl Stage<'_> {
         // The program may have nothing to do: its input is committed, or it reads from the end. The caller judges what is left.
         self.until(self.timeout, |status| status.work.iter().any(|work| work.last_at > since)).await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_01_crash_waits_for_a_whole_commit_interval() {
+        assert_eq!([100, 5_000, 10_000].map(crash_hold), [6, 6, 11].map(Duration::from_secs));
     }
 }
