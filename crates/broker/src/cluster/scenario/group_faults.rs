@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use milena_protocol::ApiKey;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::intruder::Intruder;
-use super::stage::{Halt, Stage, not_tested};
+use super::stage::{Halt, NEED_TIMEOUT, Stage, not_tested};
 use crate::faults::journal::{ClientRole, Coordinated, Hindrance, JournalStatus, LastCommit, Millis, Work};
 use crate::faults::{FaultGuard, Intercept, InterceptAction};
 
+const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REBALANCE_HOLD: Duration = Duration::from_secs(2);
 /// Most libraries commit this often.
 const USUAL_COMMIT_INTERVAL_MS: Millis = 5_000;
@@ -54,13 +55,22 @@ impl Stage<'_> {
 
     /// Returns a group with members that have partitions. Prefers one that reads the scenario's topic.
     async fn choose_group(&mut self) -> Result<String, Halt> {
-        let mut groups = Vec::new();
-        for id in self.cluster.groups().await? {
-            let members = self.cluster.group(&id).await?.members;
-            let topics = || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
-            if topics().next().is_some() {
-                groups.push((topics().any(|topic| Some(topic) == self.topic.as_ref()), id));
+        let (mut groups, until) = (Vec::new(), Instant::now() + NEED_TIMEOUT.min(self.timeout));
+        loop {
+            let mut has_members = false;
+            for id in self.cluster.groups().await? {
+                let members = self.cluster.group(&id).await?.members;
+                let topics = || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
+                has_members |= !members.is_empty();
+                if topics().next().is_some() {
+                    groups.push((topics().any(|topic| Some(topic) == self.topic.as_ref()), id));
+                }
             }
+            // During a rebalance, the members of a classic group have no partitions.
+            if !groups.is_empty() || !has_members || Instant::now() >= until {
+                break;
+            }
+            sleep(GROUP_POLL_INTERVAL).await;
         }
         let reads_topic = groups.iter().any(|(reads_topic, _)| *reads_topic);
         let best = groups.into_iter().filter(|group| group.0 == reads_topic).map(|(_, id)| id);

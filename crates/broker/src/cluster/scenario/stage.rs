@@ -13,7 +13,7 @@ use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a client that works gets to show what a scenario needs. Most libraries commit every 5 s.
-const NEED_TIMEOUT: Duration = Duration::from_secs(12);
+pub(super) const NEED_TIMEOUT: Duration = Duration::from_secs(12);
 /// A client works steadily after this number of successes, spread over [`STEADY_MS`]. They show its usual pauses.
 const STEADY_COUNT: u64 = 5;
 const STEADY_MS: Millis = 1_000;
