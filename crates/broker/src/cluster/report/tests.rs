@@ -529,6 +529,26 @@ fn check_19_fetched_input_is_not_handled_input() {
 }
 
 #[test]
+fn check_19_one_partition_can_hang_alone() {
+    const OTHER: JournalPartition = JournalPartition { number: 1, ..IN };
+    /// The first partition has a rest of 15 records. The other one is committed in a step of 50, after this pause.
+    fn rest(history: &mut History, pause: u64) -> &mut History {
+        history.0.expected.handled.push("orders".to_owned());
+        history.0.logs.insert(OTHER, LogSummary { topic: "orders".to_owned(), ..LogSummary::default() });
+        history.feed("abcde").fetch(0..5).commit(5).feed(&"a".repeat(15)).fetch(5..20).wait(pause);
+        let fetch = SeenFetch { partition: OTHER, from: 0, to: 50, reads_committed: true };
+        let commit = SeenCommit { group: "g".into(), partition: OTHER, offset: 50, is_by_member: true };
+        history.append(OTHER, &"a".repeat(50), |_| {}).event(Some(BILLING), Deed::Fetch(fetch));
+        history.event(Some(BILLING), Deed::Commit(commit))
+    }
+    check(&[
+        ("later records are committed", |h| rest(h, 5_000), &[(Unfinished, 15)]),
+        ("sent at the same time", |h| rest(h, 0), &[]),
+        ("a rest below its step", |h| rest(h, 5_000).commit(16), &[]),
+    ]);
+}
+
+#[test]
 fn check_08_left_open_spares_what_a_fault_has_caused() {
     check(&[
         ("no close", |h| h.member(true).end(), &[(LeftOpen, 45_000)]),

@@ -12,6 +12,8 @@ use crate::faults::journal::{Deed, JournalEvent, JournalPartition, Millis};
 const STEP_MARGIN: u64 = 2;
 /// The number of writes before a fault that show a steady writer.
 const MIN_WRITES: u32 = 3;
+/// A program can handle records in any order that were sent within this time.
+const REORDER_MS: Millis = 1_000;
 
 /// The commits in one partition. All groups count, because a program can have a new group for each start.
 struct CommitProgress {
@@ -52,20 +54,32 @@ fn stopped_commits(facts: &Facts, topic: &str, healed_at: Millis) -> Option<Find
             _ => {}
         }
     }
-    let (mut rest, mut steps, mut places) = (0, 0, Vec::new());
+    let sent_at = |partition: &JournalPartition, offset: i64| {
+        let mut fetches = facts.fetches().filter(|(_, fetch)| fetch.partition == *partition);
+        fetches.find(|(_, fetch)| (fetch.from..fetch.to).contains(&offset)).map(|(event, _)| event.at)
+    };
     // A member that was reset to the end of a partition never commits there.
-    for (partition, progress) in partitions.iter().filter(|(_, progress)| progress.step > 0) {
-        let log = facts.logs.get(partition)?;
+    partitions.retain(|_, progress| progress.step > 0);
+    let newest_committed_at =
+        partitions.iter().filter_map(|(partition, progress)| sent_at(partition, progress.offset - 1)).max();
+    let (mut rest, mut steps, mut places, mut is_any_left_behind) = (0, 0, Vec::new(), false);
+    for (partition, progress) in &partitions {
+        let (log, mut own_rest) = (facts.logs.get(partition)?, 0);
         let batches =
             log.batches_in(progress.offset..log.offsets.end).filter(|batch| log.is_committed(batch));
         for batch in batches {
             let offsets = batch.offsets.start.max(progress.offset)..batch.offsets.end;
-            rest += offsets.end.abs_diff(offsets.start).min(batch.records);
+            own_rest += offsets.end.abs_diff(offsets.start).min(batch.records);
             places.push(facts.place(*partition, Some(offsets), None));
         }
-        steps += progress.step;
+        (rest, steps) = (rest + own_rest, steps + progress.step);
+        // The rest of a client that counts all of its records can be in one partition. But then no later record is committed.
+        is_any_left_behind |= own_rest > progress.step * STEP_MARGIN
+            && sent_at(partition, progress.offset)
+                .is_some_and(|at| Some(at + REORDER_MS) < newest_committed_at);
     }
-    let (last, places) = (last.filter(|_| rest > steps * STEP_MARGIN)?, join_places(places));
+    let has_stopped = is_any_left_behind || rest > steps * STEP_MARGIN;
+    let (last, places) = (last.filter(|_| has_stopped)?, join_places(places));
     let what =
         format!("stopped committing, with {} left: {}", count_of(rest, "record"), name_places(&places));
     let cause = "It probably hangs, while its library fetches in the background.";
