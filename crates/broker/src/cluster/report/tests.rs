@@ -506,6 +506,10 @@ fn check_19_fetched_input_is_not_handled_input() {
     fn sink(history: &mut History) -> &mut History {
         history.feed("abcde").fetch(0..5).commit(5)
     }
+    /// Writes records with a timestamp in the outage.
+    fn write_old(history: &mut History, count: usize) -> &mut History {
+        history.append(OUT, &"a".repeat(count), |append| append.created_at_unix_ms = 200)
+    }
     fn writer(history: &mut History) -> &mut History {
         history.work(0)
     }
@@ -521,6 +525,8 @@ fn check_19_fetched_input_is_not_handled_input() {
         ("not expected", |h| sink(h).feed(&"a".repeat(95)).fetch(5..100), &[]),
         ("writes stop", |h| rest(h, writer).commit(100), &[(Unfinished, 95)]),
         ("writes go on", |h| rest(h, writer).write("a", -1, true), &[]),
+        ("late delivery", |h| write_old(rest(h, writer), 1), &[(Unfinished, 95)]),
+        ("timestamps of the input", |h| write_old(rest(h, writer), 95), &[]),
         ("little input left", |h| outage(h, writer).feed("f").fetch(5..6), &[]),
         ("the same input again", |h| outage(h, writer).fetch(0..5).fetch(0..5), &[]),
         ("one write", |h| rest(h, |h| sink(h).write("a", -1, true)).commit(100), &[]),

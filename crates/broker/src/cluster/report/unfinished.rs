@@ -89,8 +89,11 @@ fn stopped_commits(facts: &Facts, topic: &str, healed_at: Millis) -> Option<Find
 /// Finds a program that wrote steadily until a fault, and wrote nothing after it for most of its input.
 fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
     let began_at = facts.journal.faults.first()?.from;
-    let last = facts.appends().map(|(event, _)| event).filter(|event| event.client.is_some()).last();
-    let last = last.filter(|event| event.at <= healed_at)?;
+    let last = facts.appends().map(|(event, _)| event).filter(|event| event.client.is_some()).last()?;
+    let stopped_at = last_send_at(facts, began_at).unwrap_or(last.at);
+    if stopped_at > healed_at {
+        return None;
+    }
     let mut positions = SortedMap::<JournalPartition, i64>::new();
     // For each input, the new records that were sent up to the last write, and after it.
     let mut sent: SortedMap<&str, (u64, u64)> =
@@ -107,7 +110,7 @@ fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
                 let position = positions.entry(fetch.partition).or_default();
                 let records = u64::try_from(fetch.to - fetch.from.max(*position)).unwrap_or(0);
                 *position = fetch.to.max(*position);
-                *(if event.at <= last.at { before } else { after }) += records;
+                *(if event.at <= stopped_at { before } else { after }) += records;
                 if event.at < began_at {
                     since_write += records;
                 }
@@ -124,9 +127,35 @@ fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
     }
     let rest: u64 = sent.values().map(|(_, after)| after).sum();
     let records = count_of(rest, "more record");
-    let what = format!("wrote nothing after the fault, although the program was sent {records}");
+    let what = format!("stopped writing at the fault, although the program was sent {records}");
     let cause = "It probably took an error as fatal, unless these records have no output.";
     Some(stopped(facts, last, rest, &what)?.probably(cause))
+}
+
+/// Returns the time at which the program last gave a record to its library, which can deliver it long after the program has stopped.
+///
+/// That is its timestamp, unless the program copies those of its input. So this is `None` if the output has kept up with the input.
+fn last_send_at(facts: &Facts, fault_began_at: Millis) -> Option<Millis> {
+    // Each has the records before the fault, and all records.
+    let (mut input, mut output, mut newest) = ((0_u64, 0_u64), (0_u64, 0_u64), 0_u64);
+    for (event, append) in facts.appends() {
+        let log = facts.logs.get(&append.partition);
+        let (before, all) = if event.client.is_some() {
+            let created_at = facts.time_of(append.created_at_unix_ms);
+            newest = newest.max(if created_at > 0 { created_at.min(event.at) } else { event.at });
+            &mut output
+        } else if log.is_some_and(|log| facts.expected.handled.contains(&log.topic)) {
+            &mut input
+        } else {
+            continue;
+        };
+        *all += append.records();
+        if event.at < fault_began_at {
+            *before += append.records();
+        }
+    }
+    let has_fallen_by_half = output.1 * input.0 * 2 < output.0 * input.1;
+    has_fallen_by_half.then_some(newest)
 }
 
 /// `last` is the client's last sign of work.
