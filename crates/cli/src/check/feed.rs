@@ -149,6 +149,17 @@ impl Feed {
         self.has_rate_limit.store(false, Ordering::Relaxed);
     }
 
+    /// Writes the last line of each partition once more. These records do not count as [`written`](Self::written).
+    pub(super) async fn repeat_last_lines(&self, cluster: &EmbeddedCluster) -> Result<(), ClusterError> {
+        for feed in &self.partitions {
+            if let Some(&last) = feed.indexes.last() {
+                let FeedFile { topic, records, .. } = &*feed.file;
+                cluster.produce_within(topic, feed.partition, &records[last..=last], WRITE_TIMEOUT).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn stop(&self) {
         self.tasks.lock().abort_all();
     }

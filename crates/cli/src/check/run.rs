@@ -262,7 +262,7 @@ impl Run<'_> {
     /// Waits until the program has ended, or has no more work. Returns true if it hangs with input that it has not fetched.
     async fn watch(&self) -> anyhow::Result<bool> {
         let (mut progress, mut progress_at) = (InputProgress::default(), Instant::now());
-        let (timeout, mut is_starting) = (self.plan.args.timeout, true);
+        let (timeout, mut is_starting, mut has_repeated) = (self.plan.args.timeout, true, false);
         let has_hung = loop {
             sleep(WATCH_INTERVAL).await;
             self.feed.check()?;
@@ -291,6 +291,15 @@ impl Run<'_> {
                 progress_at = Instant::now();
             }
             let standstill = progress_at.elapsed().min(time_without_faults);
+            // Many programs look at their clock only when a record arrives. After the burst of the feed, they need one more to commit.
+            if progress.is_unfinished && !has_repeated && standstill >= timeout / 3 {
+                self.feed
+                    .repeat_last_lines(self.cluster)
+                    .await
+                    .context("cannot write the lines of --feed")?;
+                (has_repeated, progress_at) = (true, Instant::now());
+                continue;
+            }
             // A program that writes other records all the time is never silent.
             if standstill >= timeout && self.feed.is_written() {
                 break !is_fetched;
