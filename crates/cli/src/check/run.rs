@@ -228,6 +228,8 @@ struct InputProgress {
     /// `None` without `--expect-keys`.
     has_all_keys: Option<bool>,
     missing_keys: u64,
+    /// Whether records were lost or skipped. The report then fails, whatever output still comes.
+    has_loss: bool,
     /// One of them counts the records that repeated keys still lack.
     gaps: Vec<String>,
     /// Whether the report would fail now, because commits or writes have stopped.
@@ -239,10 +241,12 @@ impl InputProgress {
     fn silence_needed(&self, is_playing: bool, timeout: Duration) -> Duration {
         match (self.has_all_keys, self.is_committed) {
             (Some(true), _) => Duration::ZERO,
-            (Some(false), false) => timeout,
+            (Some(false), true) if self.has_loss => LONG_SILENCE.min(timeout),
+            // A program can commit after it has stored a record, and write its output much later.
+            (Some(false), _) => timeout,
             (None, _) if self.is_unfinished => timeout,
             (None, true) if !is_playing => SHORT_SILENCE,
-            (Some(false), true) | (None, _) => LONG_SILENCE.min(timeout),
+            (None, _) => LONG_SILENCE.min(timeout),
         }
     }
 }
@@ -338,6 +342,10 @@ impl Run<'_> {
             let missing = report.findings.iter().filter(|finding| finding.kind == FindingKind::Missing);
             progress.missing_keys = missing.map(|finding| finding.count).sum();
             progress.has_all_keys = Some(report.gaps.is_empty() && progress.missing_keys == 0);
+            progress.has_loss = report
+                .findings
+                .iter()
+                .any(|finding| matches!(finding.kind, FindingKind::Lost | FindingKind::Skipped));
             progress.gaps = report.gaps;
         } else if self.feed.is_fetched(traffic) {
             let findings = self.request_report().await?.findings;
@@ -493,6 +501,25 @@ mod tests {
         for (is_committed, is_playing) in [(false, false), (false, true), (true, false), (true, true)] {
             let progress = InputProgress { is_committed, is_unfinished: true, ..InputProgress::default() };
             assert_eq!(progress.silence_needed(is_playing, timeout), timeout);
+        }
+    }
+
+    #[test]
+    fn check_06_missing_keys_get_the_whole_timeout() {
+        let timeout = Duration::from_secs(90);
+        for (is_committed, has_loss, expected) in [
+            (false, false, timeout),
+            (true, false, timeout),
+            (false, true, timeout),
+            (true, true, LONG_SILENCE),
+        ] {
+            let progress = InputProgress {
+                is_committed,
+                has_loss,
+                has_all_keys: Some(false),
+                ..InputProgress::default()
+            };
+            assert_eq!(progress.silence_needed(false, timeout), expected, "{is_committed}, {has_loss}");
         }
     }
 
