@@ -22,6 +22,10 @@ static LARGE_BATCH: Mutex<()> = Mutex::new(());
 /// Validating this amount of uncompressed records takes well under a millisecond.
 const FAST_VALIDATION_BYTES: usize = 1024 * 1024;
 
+/// A compressed batch up to this size is quick to validate, unless it is compressed more than [`FAST_VALIDATION_RATIO`] times.
+const FAST_VALIDATION_COMPRESSED_BYTES: usize = 8 * 1024;
+const FAST_VALIDATION_RATIO: usize = 16;
+
 /// The size of an uncompressed record without key, value and headers.
 const MIN_RECORD_BYTES: usize = 7;
 
@@ -49,9 +53,10 @@ pub(super) fn parse_batches(mut bytes: Bytes, allow_truncated: bool) -> Result<V
     Ok(batches)
 }
 
-/// Whether [`ValidatedRecords::new`] may take milliseconds, because the records are compressed or large.
+/// Whether the records are too large for [`ValidatedRecords::at_once`].
 pub(super) fn may_be_slow_to_validate(size: usize, first: &BatchHeader) -> bool {
-    size > FAST_VALIDATION_BYTES || first.attributes.compression() != Ok(Compression::None)
+    let is_compressed = first.attributes.compression() != Ok(Compression::None);
+    size > if is_compressed { FAST_VALIDATION_COMPRESSED_BYTES } else { FAST_VALIDATION_BYTES }
 }
 
 /// Records that have passed all checks that do not depend on the log.
@@ -73,6 +78,23 @@ impl ValidatedRecords {
     /// # Errors
     /// An invalid batch, with its [`ErrorKind`](crate::ErrorKind).
     pub fn new(records: Bytes, origin: AppendOrigin) -> Result<Self> {
+        Self::validate(records, origin, |batch| read_inflated(|limit| batch.validate_records(limit)))
+    }
+
+    /// Like [`new`](Self::new), but its time is bounded by the size of `records`, and it waits for no lock.
+    ///
+    /// Returns `None` if the records are invalid, or compressed too well for that. [`new`](Self::new) then decides.
+    #[must_use]
+    pub fn at_once(records: Bytes, origin: AppendOrigin) -> Option<Self> {
+        let limit = |batch: &RecordBatch| batch.bytes().len().saturating_mul(FAST_VALIDATION_RATIO);
+        Self::validate(records, origin, |batch| batch.validate_records(limit(batch))).ok()
+    }
+
+    fn validate(
+        records: Bytes,
+        origin: AppendOrigin,
+        read_records: impl Fn(&RecordBatch) -> std::result::Result<RecordsInfo, RecordsError>,
+    ) -> Result<Self> {
         let mut batches = parse_batches(records, false)?;
         if batches.is_empty() {
             return invalid("no batch");
@@ -87,7 +109,7 @@ impl ValidatedRecords {
             RecordsInfo { min_timestamp: None, max_timestamp: NO_TIMESTAMP, first_without_key: None };
         for batch in &mut batches {
             validate_header(batch.header(), origin)?;
-            let info = validate_records(batch)?;
+            let info = read_records(batch).or_else(|error| invalid(error.to_string()))?;
             if info.max_timestamp != batch.header().max_timestamp {
                 *batch = batch.with_max_timestamp(info.max_timestamp);
             }
@@ -179,11 +201,6 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Reads all records.
-fn validate_records(batch: &RecordBatch) -> Result<RecordsInfo> {
-    read_inflated(|limit| batch.validate_records(limit)).or_else(|error| invalid(error.to_string()))
 }
 
 /// Calls `read` with the size limit for a decompressed batch. Batches of up to a few megabytes are decompressed concurrently, larger ones

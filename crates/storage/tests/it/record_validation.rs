@@ -4,7 +4,7 @@ use bytes::Bytes;
 use milena_protocol::records::{
     BATCH_HEADER_LEN, BatchBuilder, Compression, LOG_OVERHEAD, RecordBatch, Seal, compression,
 };
-use milena_storage::{AppendOrigin, ErrorKind, Log, LogConfig, Result};
+use milena_storage::{AppendOrigin, ErrorKind, Log, LogConfig, Result, ValidatedRecords};
 
 use crate::support::*;
 
@@ -143,11 +143,23 @@ fn follower_accepts_invalid_compressed_records() {
 }
 
 #[test]
-fn large_and_compressed_appends_are_reported_as_slow() {
+fn large_appends_are_reported_as_slow() {
     let log = open(&disk(), options(LogConfig::default()));
     let small = Batch::numbered("v", 3);
     assert!(!log.leader_append_may_wait(&small.bytes(), NOW));
-    assert!(log.leader_append_may_wait(&small.compressed(Compression::Snappy).bytes(), NOW));
+    assert!(!log.leader_append_may_wait(&small.compressed(Compression::Snappy).bytes(), NOW));
+    let many = Batch::numbered("v", 10_000);
+    assert!(!log.leader_append_may_wait(&many.bytes(), NOW));
+    assert!(log.leader_append_may_wait(&many.compressed(Compression::Snappy).bytes(), NOW));
     assert!(log.leader_append_may_wait(&Batch::of(&["v".repeat(1 << 20).as_str()]).bytes(), NOW));
     assert!(!log.leader_append_may_wait(&[0; BATCH_HEADER_LEN], NOW), "an invalid batch is rejected at once");
+}
+
+#[test]
+fn small_batch_that_inflates_far_is_not_validated_at_once() {
+    for (bytes, is_quick) in [(100, true), (100_000, false)] {
+        let batch = Batch::of(&["v".repeat(bytes).as_str()]).compressed(Compression::Lz4).bytes();
+        assert_eq!(ValidatedRecords::at_once(batch.clone(), AppendOrigin::Client).is_some(), is_quick);
+        assert!(ValidatedRecords::new(batch, AppendOrigin::Client).is_ok());
+    }
 }

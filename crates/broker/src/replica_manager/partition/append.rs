@@ -112,7 +112,7 @@ impl Partition {
     }
 
     /// Appends on this thread, or returns `None` if that may take longer than a switch to another thread: the append may sync or roll a
-    /// segment, the log is locked, or the disk was slow lately.
+    /// segment, the records take long to validate, the log is locked, or the disk was slow lately.
     fn append_at_once(&self, append: &LeaderAppend) -> Option<Result<Appended, AppendRejection>> {
         if !self.disk_writes.is_fast() {
             return None;
@@ -121,8 +121,8 @@ impl Partition {
         if log.leader_append_may_wait(&append.records, append.now_ms) {
             return None;
         }
-        let records = ValidatedRecords::new(append.records.clone(), append.origin);
-        Some(self.disk_writes.measure(|| self.append_to(log, append, records)))
+        let records = ValidatedRecords::at_once(append.records.clone(), append.origin)?;
+        Some(self.disk_writes.measure(|| self.append_to(log, append, Ok(records))))
     }
 
     /// Whether an append as a follower may take longer than a switch to another thread.
