@@ -70,6 +70,8 @@ const NARROW_SECONDS: u64 = 60;
 const NARROW_TIMEOUT: Duration = Duration::from_secs(135);
 /// It is as long as the broker's `127.0.0.1`, as the proxy requires.
 const BROKER_NAME: &str = "b-01.test";
+/// By then, the programs of the other cases have started.
+const CALM_AFTER: Duration = Duration::from_secs(40);
 const NAME_CHANGE_DELAY: Duration = Duration::from_secs(2);
 
 fn workload(records: u64, partitions: i32) -> Workload {
@@ -193,6 +195,9 @@ fn narrow_links(bench: &mut Bench) -> Result<()> {
         let mut runs = Vec::new();
         for Case { name, contestants, run } in &cases {
             eprintln!("{name}");
+            if name == NEW_ADDRESS {
+                thread::sleep(CALM_AFTER);
+            }
             for one in (0..bench.rounds(ROUNDS)).flat_map(|_| contestants) {
                 runs.push((name, &one.name, scope.spawn(move || run(one))));
                 // Only the starts need CPU time.
