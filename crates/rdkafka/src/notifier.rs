@@ -5,18 +5,46 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 /// How many of the last waiters are compared with a new one.
 const DUPLICATE_SEARCH: usize = 64;
 
+/// How long more than [`DUPLICATE_SEARCH`] waiters are kept without a notification.
+const CROWDED_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A cancelled wait leaves its waker here, and a waker keeps the memory of its task. So a long list is woken from time to time, and only
+/// the tasks that still wait come back (rdkafka_07).
+#[derive(Default)]
+struct Waiters {
+    wakers: Vec<Waker>,
+    crowded_at: Option<Instant>,
+}
+
+impl Waiters {
+    /// Adds a waker. Returns the removed ones, which the caller must wake.
+    fn add(&mut self, waker: &Waker, clock: impl FnOnce() -> Instant) -> Vec<Waker> {
+        // A duplicate only wakes a task twice. Searching all of many waiters would be slow.
+        if self.wakers.iter().rev().take(DUPLICATE_SEARCH).any(|known| known.will_wake(waker)) {
+            return Vec::new();
+        }
+        let is_due = self.wakers.len() >= DUPLICATE_SEARCH && {
+            let now = clock();
+            now.duration_since(*self.crowded_at.get_or_insert(now)) >= CROWDED_TIMEOUT
+        };
+        let removed = if is_due { std::mem::take(self).wakers } else { Vec::new() };
+        self.wakers.push(waker.clone());
+        removed
+    }
+}
+
 /// Wakes all waiters. It is also a waker, because the core stores only one for each source.
 #[derive(Default)]
 pub(crate) struct Notifier {
     is_notified: AtomicBool,
-    waiters: Mutex<Vec<Waker>>,
+    waiters: Mutex<Waiters>,
     callback: Mutex<Option<Arc<dyn Fn() + Send + Sync>>>,
 }
 
@@ -33,7 +61,7 @@ impl Notifier {
     /// Wakes the waiters, but does not run the callback.
     pub(crate) fn wake_waiters(&self) {
         let waiters = std::mem::take(&mut *self.waiters.lock());
-        waiters.into_iter().for_each(Waker::wake);
+        waiters.wakers.into_iter().for_each(Waker::wake);
     }
 
     #[inline]
@@ -52,11 +80,8 @@ impl Notifier {
     }
 
     pub(crate) fn register(&self, cx: &Context<'_>) {
-        let mut waiters = self.waiters.lock();
-        // A duplicate only wakes a task twice. Searching all of many waiters would be slow.
-        if !waiters.iter().rev().take(DUPLICATE_SEARCH).any(|waiter| waiter.will_wake(cx.waker())) {
-            waiters.push(cx.waker().clone());
-        }
+        let removed = self.waiters.lock().add(cx.waker(), Instant::now);
+        removed.into_iter().for_each(Waker::wake);
     }
 
     /// Returns the result of `attempt`, or wakes the task after the next notification.
@@ -120,6 +145,37 @@ pub(crate) fn block_on<F: Future>(deadline: Option<Instant>, future: F) -> Optio
             _ if thread.wakes.load(Ordering::SeqCst) != wakes => {}
             Some(left) => thread::park_timeout(left),
             None => thread::park(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A new task waits each 10 ms, and no notification comes.
+    #[test]
+    fn rdkafka_07_ended_waits_do_not_keep_their_tasks() {
+        let (mut waiters, started_at, mut removed) = (Waiters::default(), Instant::now(), 0);
+        for step in 0..1_000 {
+            let waker = Waker::from(ThreadWaker::new());
+            removed += waiters.add(&waker, || started_at + Duration::from_millis(10 * step)).len();
+            assert!(waiters.wakers.len() <= DUPLICATE_SEARCH + 100);
+            assert!(waiters.wakers.last().is_some_and(|last| last.will_wake(&waker)));
+        }
+        assert_eq!(removed + waiters.wakers.len(), 1_000, "each waker is either kept or woken");
+    }
+
+    #[test]
+    fn rdkafka_07_removed_waiters_are_woken() {
+        let notifier = Notifier::default();
+        let threads: Vec<_> = (0..=DUPLICATE_SEARCH).map(|_| ThreadWaker::new()).collect();
+        notifier.waiters.lock().crowded_at = Instant::now().checked_sub(CROWDED_TIMEOUT);
+        for thread in &threads {
+            notifier.register(&Context::from_waker(&Waker::from(Arc::clone(thread))));
+        }
+        for thread in &threads[..DUPLICATE_SEARCH] {
+            assert_eq!((thread.wakes.load(Ordering::SeqCst), Arc::strong_count(thread)), (1, 1));
         }
     }
 }
