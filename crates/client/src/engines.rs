@@ -12,7 +12,7 @@ use milena_core::time::Instant;
 use crate::client_config::ClientConfig;
 use crate::consumer::group::GroupControl;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, Cursor};
-use crate::error::Result;
+use crate::error::{Error, Result};
 pub use crate::process::Process;
 use crate::producer::client::{PartitionChoice, Producer};
 use crate::producer::delivery::Delivery;
@@ -42,6 +42,11 @@ pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Resul
     } else {
         producer.try_send_aged(record, PartitionChoice::default(), age)
     }
+}
+
+/// Requests the missing metadata of a topic. Returns the error that [`Producer::try_send`] has for it.
+pub fn request_metadata(producer: &Producer, topic: &str) -> Error {
+    producer.request_metadata(topic, None)
 }
 
 /// Returns the core of a consumer.

@@ -168,17 +168,19 @@ impl Producer {
                 self.meter().count(SensorId::BufferExhausted);
                 Err(would_block())
             }
-            None => {
-                let metadata = self.shared.metadata();
-                let mut wait =
-                    MetadataWait::new(record.topic, choice.apply_to(&record).partition, Instant::FAR_FUTURE);
-                let error = match wait.poll(metadata, now) {
-                    Poll::Ready(Err(error)) => Some(error),
-                    _ => wait.last_error(metadata, now),
-                };
-                Err(error.map_or_else(would_block, |error| Error::of_metadata(&error, &metadata.view())))
-            }
+            None => Err(self.request_metadata(record.topic, choice.apply_to(&record).partition)),
         }
+    }
+
+    /// Requests missing metadata without waiting. Returns the last error of the topic or partition, or else `WouldBlock`.
+    pub(crate) fn request_metadata(&self, topic: &str, partition: Option<i32>) -> Error {
+        let (metadata, now) = (self.shared.metadata(), self.clock.now());
+        let mut wait = MetadataWait::new(topic, partition, Instant::FAR_FUTURE);
+        let error = match wait.poll(metadata, now) {
+            Poll::Ready(Err(error)) => Some(error),
+            _ => wait.last_error(metadata, now),
+        };
+        error.map_or_else(would_block, |error| Error::of_metadata(&error, &metadata.view()))
     }
 
     /// Queues records in order, and returns their deliveries. Waits like [`send`](Self::send). If this future is dropped before

@@ -215,8 +215,7 @@ impl ProduceQueue {
                     .filter(|info| !info.partitions.is_empty())
                     .map(|info| choose(info, record.key));
                 if chosen.is_none() {
-                    metadata.want_topic(record.topic);
-                    return Ok(None);
+                    return hold_or_fail(engines::request_metadata(&self.producer, record.topic));
                 }
                 record.partition = chosen;
                 chosen
@@ -235,10 +234,7 @@ impl ProduceQueue {
                     .or_insert_with(|| state.sent.add_partition(TopicPartition::new(record.topic, index)));
                 Ok(Some((*id, delivery)))
             }
-            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotAuthenticated) => {
-                Ok(None)
-            }
-            Err(error) => Err(error),
+            Err(error) => hold_or_fail(error),
         }
     }
 
@@ -408,5 +404,14 @@ impl ProduceQueue {
             msg_size_max: self.limits.memory as u64,
             ..statistics
         }
+    }
+}
+
+/// Returns None if the record must be held, because a later attempt can succeed.
+fn hold_or_fail<T>(error: milena::Error) -> milena::Result<Option<T>> {
+    if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::NotAuthenticated) {
+        Ok(None)
+    } else {
+        Err(error)
     }
 }

@@ -425,3 +425,34 @@ fn accumulator_80_drop_in_asks_its_partitioner_once() {
         assert_eq!(producer.context().0.load(std::sync::atomic::Ordering::Relaxed), 10);
     }
 }
+
+/// Has a partitioner, and records its deliveries.
+struct PartitioningRecorder(CountingPartitioner, Recorder);
+
+impl ClientContext for PartitioningRecorder {}
+
+impl ProducerContext<CountingPartitioner> for PartitioningRecorder {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        self.1.delivery(result, ());
+    }
+
+    fn get_custom_partitioner(&self) -> Option<&CountingPartitioner> {
+        Some(&self.0)
+    }
+}
+
+#[test]
+fn rdkafka_09_refused_topic_fails_with_own_partitioner() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.0.topic_error("t", RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED).unwrap();
+    let context = PartitioningRecorder(CountingPartitioner(0.into(), 0), Recorder::default());
+    let producer: BaseProducer<_, CountingPartitioner> =
+        cluster.config(&[("message.timeout.ms", "0")]).create_with_context(context).unwrap();
+    // The first response may come before `send` returns.
+    let refusal = producer.send(record("v").key("k")).err().map(|(error, _)| error.rdkafka_error_code());
+    producer.flush(LONG).unwrap();
+    let errors: Vec<_> = refusal.into_iter().chain(producer.context().1.errors()).collect();
+    assert_eq!(errors, [Some(Code::TopicAuthorizationFailed)]);
+}
