@@ -65,6 +65,11 @@ impl ConsumedOffsets {
     /// Takes back a stored offset that may lie past the target of a seek, because the program wants those records again.
     pub(super) fn seek(&mut self, target: Offset) {
         (self.position, self.origin) = (None, RecordOrigin::default());
+        // `commit_consumer_state` repeats the last commit, which may have failed or may still be in flight.
+        self.last_sent.take_if(|(sent, _)| match target {
+            Offset::Offset(offset) => offset < sent.offset,
+            _ => target != Offset::End,
+        });
         self.stored = self.stored.take().and_then(|(stored, origin)| match target {
             Offset::Offset(offset) if offset < stored.offset => {
                 (self.committed < Some(offset)).then(|| (offset.into(), origin))
@@ -259,6 +264,21 @@ mod tests {
             offsets.seek(target);
             let stored = offsets.stored.map(|(stored, _)| stored.offset);
             assert_eq!((stored, offsets.position), (expected, None), "{target:?}, {committed:?}");
+        }
+    }
+
+    #[test]
+    fn rdkafka_62_seek_back_forgets_a_later_commit() {
+        for (target, is_kept) in [
+            (Offset::Offset(5), false),
+            (Offset::Beginning, false),
+            (Offset::Offset(6), true),
+            (Offset::End, true),
+        ] {
+            let mut offsets = stored_at(6, None);
+            offsets.last_sent = Some((6.into(), RecordOrigin::default()));
+            offsets.seek(target);
+            assert_eq!(offsets.last_sent.is_some(), is_kept, "{target:?}");
         }
     }
 
