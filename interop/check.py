@@ -53,6 +53,7 @@ MISTAKES = {
     "no-idempotence": ("lost-acknowledgements", "twice", "enable.idempotence"),
     "commit-first": ("client-crashes", "missing", "Commit an offset only after"),
     "slow-automatic-commits": ("client-crashes", "missing", "Commit an offset only after"),
+    "automatic-commits-in-transactions": ("client-crashes", "missing", "a transaction that was not committed"),
     "ignored-failure": ("outage", "missing", "Check the result of each send"),
     "no-close": ("rolling-restart", "left-open", "Close"),
     "new-transactional-id": ("client-crashes", "left-open", "transactional.id"),

@@ -16,6 +16,7 @@ producer_settings = {
     "commit-first": {"enable.idempotence": True},
     "slow-automatic-commits": {"enable.idempotence": True},
     "ignored-failure": {"enable.idempotence": True, "message.timeout.ms": 8000},
+    "automatic-commits-in-transactions": {"transactional.id": "billing"},
     "no-close": {"enable.idempotence": True},
     # The next run has another id, so it does not abort the transaction of a run that has crashed.
     "new-transactional-id": {"transactional.id": str(uuid.uuid4())},
@@ -70,6 +71,8 @@ producer = Producer(common | producer_settings)
 if is_transactional:
     producer.init_transactions()
 commits = {"enable.auto.commit": mistake == "slow-automatic-commits", "auto.commit.interval.ms": 10_000}
+if mistake == "automatic-commits-in-transactions":
+    commits = {}  # The library's defaults also commit the input of an open transaction.
 consumer = Consumer(common | commits | {"group.id": "billing", "auto.offset.reset": "earliest"})
 consumer.subscribe(["orders"])
 while running:
