@@ -24,6 +24,15 @@ fn crash_hold(time_to_first_commit: Millis) -> Duration {
     Duration::from_millis(time_to_first_commit.max(USUAL_COMMIT_INTERVAL_MS)) + Duration::from_secs(1)
 }
 
+/// Whether a new commit can pass the held writes of a client. `usual` is what that client has committed before.
+fn can_pass_held_writes(new: &Coordinated, usual: &Coordinated) -> bool {
+    match usual {
+        Coordinated::Group(_) => new == usual,
+        // The consumer of a transactional program may also commit by itself, as most libraries do by default.
+        Coordinated::Transaction(_) => matches!(new, Coordinated::Group(_)),
+    }
+}
+
 impl Stage<'_> {
     /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of `work`.
     pub(super) async fn wait_for_commit(&mut self, work: &[Work]) -> Result<LastCommit, Halt> {
@@ -116,13 +125,11 @@ impl Stage<'_> {
         if has_writes && !self.wait_for_need(|_| held.hits() > Some(0)).await {
             return not_tested("the client wrote nothing after the fault had begun");
         }
-        if !is_transaction {
-            let after = self.now() + COMMIT_MARGIN_MS;
-            let has_committed = |status: &JournalStatus| {
-                status.commits.iter().any(|last| last.of == commit.of && last.at > after)
-            };
-            self.until(self.hold.unwrap_or(hold), has_committed).await;
-        }
+        let after = self.now() + COMMIT_MARGIN_MS;
+        let has_committed = |status: &JournalStatus| {
+            status.commits.iter().any(|last| last.at > after && can_pass_held_writes(&last.of, &commit.of))
+        };
+        self.until(self.hold.unwrap_or(hold), has_committed).await;
         if self.program.is_some() {
             return self.restart_program(held).await;
         }
@@ -158,5 +165,19 @@ mod tests {
     #[test]
     fn check_01_crash_waits_for_a_whole_commit_interval() {
         assert_eq!([100, 5_000, 10_000].map(crash_hold), [6, 6, 11].map(Duration::from_secs));
+    }
+
+    #[test]
+    fn check_01_crash_waits_for_a_commit_outside_the_transaction() {
+        let (group, other) = (Coordinated::Group("g".into()), Coordinated::Group("other".into()));
+        let transaction = Coordinated::Transaction("t".to_owned());
+        for (new, usual, expected) in [
+            (&group, &transaction, true),
+            (&transaction, &transaction, false),
+            (&group, &group, true),
+            (&other, &group, false),
+        ] {
+            assert_eq!(can_pass_held_writes(new, usual), expected, "{new:?} after {usual:?}");
+        }
     }
 }
