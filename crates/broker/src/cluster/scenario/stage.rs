@@ -230,12 +230,15 @@ impl Stage<'_> {
         // A client can be without a connection while it backs off. A program tells by itself when it is done.
         let patience =
             if self.program.is_some() { self.timeout / 2 } else { NEED_TIMEOUT.min(self.timeout / 2) };
-        let healed = Some(Healed { at: self.now(), ends_count_at: self.now() + to_millis(patience) });
+        let healed_at = self.now();
+        let healed = Some(Healed { at: healed_at, ends_count_at: healed_at + to_millis(patience) });
         while !self.until(self.timeout, |status| find_idle(status, touched, since, healed).is_none()).await
             && !self.is_program_done()
         {
             let status = self.status();
-            let Some(idle) = find_idle(&status, touched, since, healed) else { break };
+            let awaited: Vec<Work> =
+                touched.iter().filter(|work| !is_rare_writer(&status, work, healed_at)).copied().collect();
+            let Some(idle) = find_idle(&status, &awaited, since, healed) else { break };
             if !is_busy(&status, idle, self.timeout)
                 && let Some(client) = status.clients.get(idle.client.0)
             {
@@ -286,6 +289,14 @@ fn find_idle<'a>(
     })
 }
 
+/// Whether a client has never written steadily, while reading goes on. A producer of dead letters may have nothing more to write.
+fn is_rare_writer(status: &JournalStatus, writer: &Work, healed_at: Millis) -> bool {
+    let own = status.work.iter().filter(|work| (work.client, work.role) == (writer.client, writer.role));
+    writer.role == ClientRole::Writer
+        && own.map(|work| work.count).sum::<u64>() < STEADY_COUNT
+        && status.work.iter().any(|work| work.role == ClientRole::Reader && work.last_at > healed_at)
+}
+
 /// Whether a reader that does not fetch still commits the records that it has. That ends when it has committed them all.
 fn is_busy(status: &JournalStatus, idle: &Work, timeout: Duration) -> bool {
     let own = status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
@@ -298,9 +309,8 @@ mod tests {
     use super::*;
     use crate::faults::journal::{ClientIndex, JournalPartition};
 
-    #[test]
-    fn check_07_reader_that_commits_is_not_stuck() {
-        let reader = Work {
+    fn reader() -> Work {
+        Work {
             client: ClientIndex(0),
             role: ClientRole::Reader,
             partition: JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 },
@@ -313,7 +323,28 @@ mod tests {
             has_jumped: false,
             committed: 300,
             committed_at: Some(99_000),
-        };
+        }
+    }
+
+    #[test]
+    fn check_07_rare_writer_beside_a_reader_is_not_stuck() {
+        let (writer, reading) =
+            (Work { role: ClientRole::Writer, ..reader() }, Work { last_at: 9_000, ..reader() });
+        for (name, idle, other, expected) in [
+            ("one dead letter", writer, reading, true),
+            ("steady writer", Work { count: STEADY_COUNT, ..writer }, reading, false),
+            ("reading has stopped too", writer, reader(), false),
+            ("no reader", writer, writer, false),
+            ("idle reader", reader(), reading, false),
+        ] {
+            let status = JournalStatus { now: 100_000, work: vec![idle, other], ..JournalStatus::default() };
+            assert_eq!(is_rare_writer(&status, &idle, 5_000), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn check_07_reader_that_commits_is_not_stuck() {
+        let reader = reader();
         for (name, idle, seen, expected) in [
             ("commits", reader, reader, true),
             ("no commit", reader, Work { committed_at: None, ..reader }, false),
