@@ -1,6 +1,7 @@
 //! [`HandlerError`], and the call of a handler.
 
 use std::any::Any;
+use std::error::Error as StdError;
 use std::fmt;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,13 +9,14 @@ use std::pin::pin;
 use std::task::Poll;
 
 use crate::consumer::records::ConsumerRecord;
-use crate::error::BoxError;
+use crate::error::{BoxError, Error, ErrorKind};
 use crate::unavailable::Unavailable;
 
 /// Why a handler has failed, and whether a retry can help.
 ///
 /// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). If a dependency
-/// is down, use [`unavailable`](Self::unavailable). An error with the source [`Unavailable`] always counts as that.
+/// is down, use [`unavailable`](Self::unavailable). An error with the source [`Unavailable`] always counts as that. So does an
+/// [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent.
 ///
 /// ```
 /// use milena::ConsumerRecord;
@@ -57,7 +59,9 @@ impl HandlerError {
     }
 
     fn new(cause: BoxError, blame: Blame) -> Self {
-        Self { blame: if Unavailable::is_cause_of(&*cause) { Blame::Dependency } else { blame }, cause }
+        let is_down =
+            Unavailable::is_cause_of(&*cause) || (blame == Blame::Unknown && is_kafka_down(&*cause));
+        Self { blame: if is_down { Blame::Dependency } else { blame }, cause }
     }
 
     /// Whether a dependency has failed, and not the record.
@@ -77,6 +81,15 @@ impl HandlerError {
     }
 }
 
+/// Whether the error, or one of its sources, is that of a client that has given up waiting for the brokers.
+fn is_kafka_down(error: &(dyn StdError + 'static)) -> bool {
+    std::iter::successors(Some(error), |&error| error.source())
+        .filter_map(<dyn StdError>::downcast_ref::<Error>)
+        .any(|error| {
+            matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull)
+        })
+}
+
 impl<E: Into<BoxError>> From<E> for HandlerError {
     fn from(cause: E) -> Self {
         Self::retriable(cause)
@@ -87,7 +100,7 @@ impl fmt::Display for HandlerError {
     /// Shows the sources too, because a log line or a dead letter has only this text.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.cause.fmt(f)?;
-        std::iter::successors(self.cause.source(), |cause| cause.source())
+        std::iter::successors(self.cause.source(), |&cause| cause.source())
             .try_for_each(|source| write!(f, ": {source}"))
     }
 }

@@ -11,7 +11,7 @@ use super::handler::HandlerError;
 use super::rules::{Backoff, Order, Rules, WaitingLimit};
 use super::scheduler::{Action, ReaderId, Scheduler, Task, TaskId, TaskOutcome};
 use crate::consumer::records::ConsumerRecords;
-use crate::error::{Error, ErrorCode, ErrorKind, Result};
+use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const DRAIN: Duration = Duration::from_secs(10);
@@ -400,6 +400,21 @@ fn processor_13_unavailable_dependency_uses_no_attempt() {
     play.fail(0, HandlerError::retriable);
     play.complete(0, TaskOutcome::Written(Ok(())));
     assert_eq!(play.stored, Some(1));
+}
+
+#[test]
+fn processor_13_output_that_is_down_uses_no_attempt() {
+    for (kind, expected) in [
+        (ErrorKind::Timeout, true),
+        (ErrorKind::Unreachable, true),
+        (ErrorKind::BufferFull, true),
+        (ErrorKind::RecordTooLarge, false),
+        (ErrorKind::UnknownTopic, false),
+    ] {
+        let error = Error::new(kind, Fault::Environment, "not delivered");
+        assert!(HandlerError::permanent(error.clone()).is_permanent(), "{kind:?}");
+        assert_eq!(HandlerError::from(error).is_unavailable(), expected, "{kind:?}");
+    }
 }
 
 #[test]
