@@ -37,7 +37,7 @@ const COMPARISON: &str = "
 ## Milena and the best peer
 
 Each case has the medians of Milena, and of the best peer for that figure. **Bold** is a peer that is ahead by more than the spread.
-In the cases with `embedded` or `no group`, franz-go is the only peer.
+In the cases with `embedded` or `no group`, franz-go and confluent are the only peers.
 
 | case | figure | Milena | best peer | CPU µs/record: Milena | best peer |
 |---|---|---:|---:|---:|---:|

@@ -41,7 +41,7 @@ The programs read only the length of each value. `borrowed` is `for_each_borrowe
         let mut contestants = with_drop_in("stream", &["--mode", "stream"]);
         contestants.insert(1, Contestant::new(Milena, 5).variant("borrowed", &["--borrowed"]));
         consume(bench, "in a group", &cluster, &workload, contestants)?;
-        consume(bench, "no group", &cluster, &Workload { is_in_group: false, ..workload }, Contestant::all(&Client::FASTEST))?;
+        consume(bench, "no group", &cluster, &Workload { is_in_group: false, ..workload }, screened(&[Milena, FranzGo, Confluent]))?;
         let small_batches = Workload::new(bench.scaled(1_000_000)).producer(&["-Xmilena.batch.max.records=10", "--partitions", "6"]);
         consume(bench, "batches of 10 records", &cluster, &small_batches, screened(&Client::ALL))
     },
@@ -105,7 +105,7 @@ pub const PARTITIONS: Section = Section {
 pub const CODECS_AND_PARTITIONS: Section = Section {
     name: "partitions-embedded",
     title: "Many partitions with each codec",
-    text: "The same on an embedded broker in memory, with values of JSON.",
+    text: "The same on an embedded broker in memory, with values of JSON. confluent gets a fifth of the records.",
     run: codecs_and_partitions,
     ..VARIATIONS
 };
@@ -286,7 +286,10 @@ fn codecs_and_partitions(bench: &mut Bench) -> Result<()> {
         for codec in ["none"].into_iter().chain(CODECS) {
             let workload = spread(scaled as i32, records).producer(&["--codec", codec, "--values", &values]);
             let case = format!("produce, {partitions} partitions, embedded, codec {codec}");
-            bench.in_turns(&case, Contestant::all(&Client::FASTEST), |one| workload.produce(&topic, one));
+            bench.in_turns(&case, screened(&[Milena, FranzGo, Confluent]), |one| {
+                let divisor = if one.client == Confluent { 5 } else { 1 };
+                Workload { records: records / divisor, ..workload.clone() }.produce(&topic, one)
+            });
         }
     }
     Ok(())
