@@ -1,14 +1,15 @@
 //! Finds the place at which each partition continues. A record of the source is skipped only if a checkpoint covers it, or if the target
 //! has an equal one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use milena::admin::{OffsetSpec, TopicDescription};
+use milena::consumer::StartAt;
 use milena::record::TimestampType;
-use milena::{ConsumerRecord, TopicPartition};
+use milena::{Consumer, ConsumerRecord, ErrorKind, TopicPartition};
 
 use super::Side;
 use super::checkpoint::MirrorCheckpoint;
@@ -150,13 +151,45 @@ async fn target_logs(
     if !is_resumed || target.cluster.is_started() {
         return Ok(logs);
     }
-    for _ in 0..QUIET_ATTEMPTS_MAX {
+    for attempt in 1..=QUIET_ATTEMPTS_MAX {
         tokio::time::sleep(QUIET_INTERVAL).await;
         if std::mem::replace(&mut logs, log_ranges(&target.admin, ids).await?) == logs {
-            return Ok(logs);
+            // The timeout grows, because a slow link needs time to connect.
+            if confirm_log_ends(target.consumer()?, ids, &logs, QUIET_INTERVAL * attempt).await? {
+                return Ok(logs);
+            }
+            tracing::info!("the target may have records that are not replicated yet: waiting for them");
         }
     }
-    bail!("the topics in the target keep growing: stop the program that writes to them")
+    bail!(
+        "the topics in the target keep growing, or have records that are not replicated: stop the program that writes to them, or \
+         repair their replicas"
+    )
+}
+
+/// Returns whether all leaders have confirmed that they have no records after `logs`. `timeout` is for each confirmation.
+///
+/// `logs` end at the high watermarks. The last batch of a stopped run can wait there for a follower, and would be copied twice. Only a leader
+/// without such a batch refuses a fetch after the high watermark. `consumer` must have `auto.offset.reset=none`.
+async fn confirm_log_ends(
+    mut consumer: Consumer,
+    ids: &[TopicPartition],
+    logs: &[Range<i64>],
+    timeout: Duration,
+) -> milena::Result<bool> {
+    let starts = logs.iter().map(|log| StartAt::Offset(log.end.saturating_add(1)));
+    consumer.assign(ids.iter().cloned().zip(starts))?;
+    let mut unconfirmed: BTreeSet<_> = ids.iter().cloned().collect();
+    while !unconfirmed.is_empty() {
+        let Ok(Err(error)) = tokio::time::timeout(timeout, consumer.poll()).await else { return Ok(false) };
+        let (ErrorKind::OffsetOutOfRange, Some(topic), Some(partition)) =
+            (error.kind(), error.topic(), error.partition())
+        else {
+            return Err(error);
+        };
+        unconfirmed.remove(&TopicPartition::new(topic, partition));
+    }
+    Ok(true)
 }
 
 /// A source that was restored from a backup, or had an unclean election, uses its last offsets again.

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use milena::{Admin, Producer, Record, TopicPartition};
+use milena_broker::protocol::{ApiKey, ErrorCode};
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use rustix::process::Signal;
 
 use crate::support::{Sandbox, earthquakes, words};
@@ -70,6 +72,29 @@ fn records_after_the_checkpoint_are_not_copied_twice() {
     produce_values(&sandbox, "copy", "c");
     assert!(sandbox.ok(&words(MIRROR)).starts_with("copied 1 record"));
     assert_eq!(copied(&sandbox), "a\nb\nc\nd\n");
+}
+
+/// The test writes `b` to the target's leader, as a run would that is stopped while it waits for the followers.
+#[tokio::test(flavor = "multi_thread")]
+async fn command_05_unreplicated_records_are_not_copied_twice() -> anyhow::Result<()> {
+    let target = EmbeddedCluster::builder().set("replica.lag.time.max.ms", "600000");
+    let target = target.set("log.retention.ms", "-1").start().await?;
+    target.create_topic("t", 1, 3).await?;
+    let (sandbox, mirror) = (Sandbox::new(), format!("mirror -v -t t --to {}", target.bootstrap()));
+    produce_values(&sandbox, "data", "a");
+    sandbox.ok(&words(&mirror));
+    produce_values(&sandbox, "data", "b c");
+    let followers = Intercept::on(ApiKey::Fetch).with_brokers().client_id("milena-broker");
+    let stall = target.intercept(followers, InterceptAction::error(ErrorCode::NOT_LEADER_OR_FOLLOWER))?;
+    let write = format!("produce -b {} -t t --json -X acks=1", target.bootstrap());
+    sandbox.run_with(&words(&write), "{\"payload\":\"b\",\"ts\":1}\n").ok();
+    let mut resumed = sandbox.start(&words(&mirror));
+    let mut logged = resumed.error_lines();
+    assert!(logged.any(|line| line.contains("not replicated yet")));
+    drop(stall);
+    resumed.finish().ok();
+    assert_eq!(sandbox.ok(&words(&format!("consume -b {} -t t -e", target.bootstrap()))), "a\nb\nc\n");
+    Ok(())
 }
 
 #[test]
