@@ -137,6 +137,8 @@ struct MemberProgress {
     /// The end of the last rebalance. `None` during a rebalance.
     assigned_at: Option<Instant>,
     is_in_listener: bool,
+    /// Why `-o` was not applied. A poll may return an earlier error of the same rebalance instead.
+    start_error: Option<milena::Error>,
 }
 
 impl Member {
@@ -149,7 +151,15 @@ impl Member {
         let control = consumer.control();
         let (mut checked_at, mut committed_at) = (Instant::now(), Instant::now());
         while !printer.is_done() {
-            match self.poll(consumer).await {
+            let polled = self.poll(consumer).await;
+            // The partitions would start at auto.offset.reset instead, and a commit would keep that start.
+            self.progress
+                .lock()
+                .start_error
+                .take()
+                .map_or(Ok(()), Err)
+                .context("cannot find the start of -o")?;
+            match polled {
                 Some(Ok(Some(records))) => {
                     let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
                     self.progress.lock().note_first_records(&partition, &records);
@@ -267,7 +277,9 @@ impl RebalanceListener for Member {
     ) -> milena::Result<()> {
         self.progress.lock().is_in_listener = true;
         let sought = self.seek_to_start(control, partitions).await;
-        if self.commits_start && sought.is_ok() {
+        if let Err(error) = &sought {
+            self.progress.lock().start_error = Some(error.clone());
+        } else if self.commits_start {
             self.progress.lock().unread.extend(partitions.iter().cloned());
         }
         self.progress.lock().ends.extend(partitions.iter().map(|partition| (partition.clone(), None)));

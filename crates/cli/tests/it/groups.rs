@@ -2,6 +2,8 @@
 
 use std::io::Read as _;
 
+use milena_broker::protocol::{ApiKey, ErrorCode};
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -52,6 +54,21 @@ fn consumer_83_closed_output_still_commits_the_start() {
     member.stdout().read_exact(&mut [0; 1]).expect("the start of the record");
     member.finish().ok();
     assert_eq!(committed(&sandbox), Some(10));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_83_member_without_its_start_fails() -> anyhow::Result<()> {
+    let (sandbox, cluster) = (Sandbox::new(), EmbeddedCluster::builder().brokers(1).start().await?);
+    cluster.create_topic("t", 1, 1).await?;
+    let loading = InterceptAction::error(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    let _guard = cluster.intercept(Intercept::on(ApiKey::OffsetFetch), loading)?;
+    let line = format!("consume -b {} -g g -t t -o -1 -X default.api.timeout.ms=500", cluster.bootstrap());
+    let finished = sandbox.run(&words(&line));
+    assert!(
+        !finished.status.success() && finished.stderr.contains("cannot find the start of -o"),
+        "{finished:?}"
+    );
+    Ok(())
 }
 
 #[test]
