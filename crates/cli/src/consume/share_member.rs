@@ -16,6 +16,7 @@ use crate::args::groups::TopicSelector;
 use crate::client::{self, Scope};
 use crate::cluster::Cluster;
 use crate::offsets::{Offsets, log_ranges, select_partitions};
+use crate::output::partition_list;
 use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
@@ -161,8 +162,18 @@ impl ShareMember<'_> {
     async fn is_at_end(&self, ends: &Offsets, printed_at: Instant) -> milena::Result<bool> {
         let starts = self.admin.list_share_group_offsets([self.group]).await?.one()?;
         let is_idle = printed_at.elapsed() >= IDLE_TIMEOUT;
-        Ok(ends.iter().all(|(partition, end)| {
+        let is_at_end = ends.iter().all(|(partition, end)| {
             starts.get(partition).map_or(is_idle, |start| start.start_offset >= *end || start.lag == Some(0))
-        }))
+        });
+        let unknown: Vec<_> =
+            ends.keys().filter(|partition| !starts.contains_key(*partition)).cloned().collect();
+        if is_at_end && !unknown.is_empty() {
+            say(&format!(
+                "no records for {} s, and the group has no offset in {}: it starts at their end, or their leaders deliver nothing",
+                IDLE_TIMEOUT.as_secs(),
+                partition_list(&unknown)
+            ));
+        }
+        Ok(is_at_end)
     }
 }
