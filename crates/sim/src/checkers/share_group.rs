@@ -64,7 +64,8 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<Written> {
     all.retain(|written| {
         let (record, partition) =
             (history.share.records.get(&written.id), Some((written.topic_id, written.id.partition)));
-        if rules.starts_at_beginning || record.is_some() {
+        let is_added = history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
+        if rules.starts_at_beginning || is_added || record.is_some() {
             started = partition;
         }
         started == partition

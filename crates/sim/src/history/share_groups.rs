@@ -62,6 +62,8 @@ pub struct ShareHistory {
     pub fetches: Vec<SentShareFetch>,
     /// The record that each machine last got at an offset, by machine, topic id, partition and offset.
     pub locked: BTreeMap<(u32, Uuid, i32, i64), InputId>,
+    /// The partitions that were added to a topic after the group had received one of its records, with their topic ids.
+    pub added_partitions: BTreeSet<(Uuid, i32)>,
     /// The acknowledgements that a client has sent without the word of its program.
     pub unfounded: Vec<String>,
 }

@@ -73,6 +73,12 @@ pub(crate) async fn add_partition(sim: &Sim) {
     if count > sim.plan.partitions_max {
         return sleep(CALL_INTERVAL).await;
     }
+    if let Some(topic_id) = sim.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id) {
+        let mut history = sim.history();
+        if history.share.locked.keys().any(|(_, id, ..)| *id == topic_id) {
+            history.share.added_partitions.insert((topic_id, count - 1));
+        }
+    }
     let topic = CreatePartitionsTopic { name: TOPIC.to_owned(), count, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1_000, ..Default::default() };
     let response = send(sim, controller(sim), 3, &request).await;
