@@ -43,8 +43,12 @@ async fn send_change(persister: &StatePersister<'_>, change: &ShareStateChange) 
         result?;
     }
     // State epoch 0 never replaces a state.
-    let first = InitialState { state_epoch: 0, start_offset: NO_START_OFFSET, ..Default::default() };
-    initialize(persister, with_input(&change.initialized, first)).await?;
+    let first = change.initialized.iter().map(|key| {
+        let start_offset = if change.added.contains(key) { 0 } else { NO_START_OFFSET };
+        (*key, InitialState { state_epoch: 0, start_offset, ..Default::default() })
+    });
+    let first: SortedMap<_, _> = first.collect();
+    initialize(persister, first).await?;
     let altered = with_input(change.start_offsets.keys(), Default::default());
     let mut states = SortedMap::new();
     for (key, summary) in persister.call::<ReadShareGroupStateSummaryRequest>(altered).await {

@@ -31,6 +31,8 @@ pub(crate) struct ShareStateChange {
     pub(crate) deleted: PartitionSet,
     /// These partitions get a state, unless they have one.
     pub(crate) initialized: PartitionSet,
+    /// Those of `initialized` that are new in a topic which the group knows. They start at offset 0 (KAFKA-20742).
+    pub(crate) added: PartitionSet,
     pub(crate) start_offsets: SortedMap<TopicIdPartition, i64>,
 }
 
@@ -203,6 +205,9 @@ impl ChangePlan {
             .or_insert_with(|| ShareTopic { name: name.to_owned(), ..Default::default() });
         if !topic.initialized.contains(&number) {
             topic.initializing.insert(number);
+            if !topic.initialized.is_empty() {
+                self.change.added.insert((id, number));
+            }
         }
         self.change.initialized.insert((id, number));
     }

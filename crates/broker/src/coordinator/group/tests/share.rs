@@ -142,6 +142,20 @@ fn share_20_partitions_are_assigned_once_initialized() {
 }
 
 #[test]
+fn share_20_only_new_partitions_of_a_known_topic_count_as_added() {
+    let mut groups = Groups::new();
+    // The first try of each change fails.
+    for (partitions, added) in [(4, vec![]), (6, vec![4, 5])] {
+        groups.set_topic("t", 1, partitions);
+        for succeeds in [false, true] {
+            let change = groups.share_heartbeat("a", 0, Some("t")).1.unwrap();
+            assert_eq!(change.added.iter().map(|partition| partition.1).collect::<Vec<i32>>(), added);
+            groups.complete_change(succeeds.then_some(change));
+        }
+    }
+}
+
+#[test]
 fn share_21_only_an_empty_group_is_altered_or_deleted() {
     let mut groups = Groups::new();
     let state = |groups: &mut Groups| {

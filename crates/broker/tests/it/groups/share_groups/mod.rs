@@ -19,6 +19,31 @@ const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 
 #[tokio::test]
+async fn share_20_added_partition_starts_at_its_first_record() {
+    let queue = Queue::start(1, &[]).await;
+    let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
+    queue.call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false }).await;
+    queue.call("t", 9, produce_request("t", 1, sealed(&["x"; 4], Seal::default()), -1)).await;
+    let offsets = eventually(async || {
+        let join = ShareGroupHeartbeatRequest {
+            group_id: "g".into(),
+            member_id: "a".into(),
+            member_epoch: 0,
+            rack_id: None,
+            subscribed_topic_names: Some(vec!["t".into()]),
+        };
+        queue.call(OFFSETS, 1, join).await;
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None }];
+        let response = queue.call(OFFSETS, 1, DescribeShareGroupOffsetsRequest { groups }).await;
+        let mut partitions = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions);
+        let added = partitions.find(|partition| partition.partition_index == 1);
+        added.map(|partition| (partition.start_offset, partition.lag)).ok_or("not initialized".to_owned())
+    })
+    .await;
+    assert_eq!(offsets, (0, 4));
+}
+
+#[tokio::test]
 async fn share_21_group_is_listed_and_deleted_with_its_state() {
     let queue = Queue::start(1, &[]).await;
     let listed = queue
