@@ -61,8 +61,8 @@ pub(crate) struct CheckArgs {
     /// The variable that gets the bootstrap list
     #[arg(long, value_name = "NAME", default_value = "KAFKA_BOOTSTRAP_SERVERS", value_parser = variable)]
     pub(crate) env: String,
-    /// The port of the first broker, for a program with a fixed address. The others use the next two. Scenarios then run one at a time
-    #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_533))]
+    /// The port of the first broker, for a program with a fixed address. The others use the next three. Scenarios then run one at a time
+    #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_532))]
     pub(crate) port: Option<u16>,
     /// Run a schema registry with the brokers. The command finds its URL in SCHEMA_REGISTRY_URL, and {schema-registry} in its arguments is
     /// replaced. With a fixed port, scenarios run one at a time

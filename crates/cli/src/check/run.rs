@@ -62,7 +62,7 @@ pub(super) struct UsualStart {
 
 impl CheckPlan {
     pub(super) async fn run(&self, scenario: Scenario) -> anyhow::Result<ScenarioRun> {
-        let cluster = Arc::new(self.start_cluster().await?);
+        let cluster = Arc::new(self.start_cluster(scenario).await?);
         let process = self.process(scenario, &cluster, self.create_log(scenario)?);
         let play = cluster.play(scenario, None).seed(self.seed).timeout(self.args.timeout).program(&process);
         let feed = Feed::start(&cluster, &self.files).await?;
@@ -93,7 +93,7 @@ impl CheckPlan {
 
     /// Starts the program on a cluster without faults, only to learn its [`UsualStart`].
     pub(super) async fn measure_start(&self, scenario: Scenario) -> anyhow::Result<()> {
-        let cluster = Arc::new(self.start_cluster().await?);
+        let cluster = Arc::new(self.start_cluster(scenario).await?);
         cluster.start_journal();
         let (process, feed) =
             (self.process(scenario, &cluster, None), Feed::start(&cluster, &self.files).await?);
@@ -130,9 +130,11 @@ impl CheckPlan {
         has_begun
     }
 
-    async fn start_cluster(&self) -> anyhow::Result<EmbeddedCluster> {
+    async fn start_cluster(&self, scenario: Scenario) -> anyhow::Result<EmbeddedCluster> {
+        // Many programs create their topics at their start. That needs a running broker for each replica, also while one is dead.
+        let brokers = if scenario == Scenario::DeadBootstrapHost { BROKERS + 1 } else { BROKERS };
         let settings = self.args.properties.clone();
-        let builder = EmbeddedCluster::builder().brokers(BROKERS.into()).runtime(Handle::current());
+        let builder = EmbeddedCluster::builder().brokers(brokers.into()).runtime(Handle::current());
         let builder = builder.listen((Ipv4Addr::LOCALHOST, self.args.port.unwrap_or(0)).into()).configure(
             move |config| {
                 config.log.min_insync_replicas = 2;

@@ -191,6 +191,14 @@ fn check_07_only_scenario_gets_a_start_for_comparison() {
 }
 
 #[test]
+fn check_16_program_creates_its_topic_beside_a_dead_host() {
+    let script = "\"$0\" -b {bootstrap} topics create t -p 1 -r 3 || exit 9; \
+                  while echo x; do sleep 0.05; done | \"$0\" -b {bootstrap} produce -t t";
+    let (finished, text) = check(&Sandbox::new(), "--scenario dead-bootstrap-host", script);
+    assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
+}
+
+#[test]
 fn check_17_program_that_does_not_work_never_passes() {
     let cases = [
         ("-j 1", "echo no config; exit 4", 1, "The program failed (exit status: 4).", "| no config"),
