@@ -64,6 +64,13 @@ SOUND = {
     "at least once": (["commit=after-work", "consumer.auto.offset.reset=earliest"], []),
     "exactly once": (["commit=transaction", "consumer.auto.offset.reset=earliest"], ["--exactly-once"]),
 }
+# In `rebalance`, the service's library runs its assignor on the subscription of the scenario's member.
+ASSIGNORS = [
+    ("confluent-kafka", "consumer.partition.assignment.strategy=cooperative-sticky"),
+    ("confluent-kafka", "consumer.partition.assignment.strategy=roundrobin"),
+    ("Java", "consumer.partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor"),
+    ("Java", "consumer.partition.assignment.strategy=org.apache.kafka.clients.consumer.StickyAssignor"),
+]
 # Settings that cause findings which the defaults do not, so that their advice is tried too.
 CARELESS = [
     ("Java", "unreplicated-leader-dies", ["producer.acks=1"]),
@@ -461,6 +468,9 @@ def sound():
         print(f"== {name}: accused in {sum(map(is_accused, runs))} scenarios of {count} runs; {dict(verdicts)}")
         faults += [f"{run} accuses a sound service: {cell(run)}" for run in runs if is_accused(run)]
         faults += [f"{run} has no verdict: {cell(run)}" for run in runs if run.outcome["verdict"] in ("not-tested", "incomplete")]
+    for number, (service, assignor) in enumerate([] if OPTIONS.only else ASSIGNORS):
+        runs = check(f"assignor-{number}", service, [*SOUND["at least once"][0], assignor], ["rebalance"])
+        faults += [f"{run} accuses a sound service: {cell(run)}" for run in runs if is_accused(run)]
     return faults + all_disagreements()
 
 
