@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use milena_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerProtocolAssignment, ConsumerProtocolSubscription,
 };
+use milena_protocol::{ErrorCode, Message as _};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::EmbeddedCluster;
@@ -32,6 +32,19 @@ type VisitResult = Result<(), String>;
 
 fn refused(code: ErrorCode) -> String {
     format!("was refused with {code}")
+}
+
+/// Returns the subscription of a new member that runs the same program as the member with this `metadata`.
+///
+/// It keeps the version: the cooperative leader of librdkafka crashes on version 0, which has no list of owned partitions.
+fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
+    let version = i16::from_be_bytes(*metadata.first_chunk::<2>()?);
+    let ConsumerProtocolSubscription { topics, user_data, .. } =
+        decode_embedded::<ConsumerProtocolSubscription>(metadata)?;
+    // The data of a sticky assignor lists the partitions of the other member.
+    let user_data = user_data.filter(|_| !protocol.contains("sticky")).or(Some(Bytes::new()));
+    let subscription = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
+    encode_embedded(&subscription, version.min(ConsumerProtocolSubscription::VERSIONS.max))
 }
 
 pub(super) struct Intruder<'a> {
@@ -86,12 +99,8 @@ impl Intruder<'_> {
         let subscription = group
             .members
             .iter()
-            .find_map(|member| decode_embedded::<ConsumerProtocolSubscription>(&member.metadata));
-        let ConsumerProtocolSubscription { topics, user_data, .. } =
-            subscription.ok_or("found no subscription to copy")?;
-        // The data of a sticky assignor lists the partitions of the other member.
-        let user_data = user_data.filter(|_| !group.protocol.contains("sticky")).or(Some(Bytes::new()));
-        let subscription = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
+            .find_map(|member| copy_subscription(&group.protocol, &member.metadata))
+            .ok_or("found no subscription to copy")?;
         let limits = &broker.config.groups;
         let mut join = JoinGroup {
             group_id: self.group.to_owned(),
@@ -104,7 +113,7 @@ impl Intruder<'_> {
                 .min(limits.max_session_timeout),
             rebalance_timeout: REBALANCE_TIMEOUT,
             protocol_type: group.protocol_type,
-            protocols: vec![(group.protocol, encode_embedded(&subscription, 0).unwrap_or_default())],
+            protocols: vec![(group.protocol, subscription)],
             require_known_member: false,
             supports_skipping_assignment: false,
         };
@@ -224,6 +233,29 @@ impl Intruder<'_> {
                 return visited;
             }
             sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_16_other_member_keeps_the_subscription_version() {
+        let new = ConsumerProtocolSubscription {
+            topics: vec!["t".to_owned()],
+            user_data: Some(Bytes::new()),
+            ..Default::default()
+        };
+        let old = ConsumerProtocolSubscription {
+            user_data: Some(Bytes::from_static(b"partitions")),
+            generation_id: 7,
+            ..new.clone()
+        };
+        for version in 0..=3 {
+            let copy = copy_subscription("cooperative-sticky", &encode_embedded(&old, version).unwrap());
+            assert_eq!(copy, encode_embedded(&new, version), "version {version}");
         }
     }
 }
