@@ -8,6 +8,7 @@ use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, check_
 use milena_core::cluster::{NodeId, TopicPartition};
 use milena_core::consumer::group::decode_assignment;
 use milena_core::requests::{OffsetAndMetadata, partitions_in};
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     LeaveGroupRequest, ListedGroup, MemberIdentity, consumer_group_describe_response,
     describe_groups_response,
@@ -272,7 +273,19 @@ impl Admin {
 }
 
 async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
-    Ok(call.send_items(calls::describe_groups(groups)).await?.map(|group| match group {
+    let mut described = call.send_items(calls::describe_groups(groups)).await?;
+    // Each type has its own request. Both miss a group that changes its type between them, as its first KIP-848 member joins.
+    let is_missed = |result: &Result<_>| {
+        result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND))
+    };
+    let missed: Vec<_> = described.0.iter_mut().filter(|(_, result)| is_missed(result)).collect();
+    if !missed.is_empty() {
+        let ids = missed.iter().map(|(id, _)| id.clone()).collect();
+        for (first, second) in missed.into_iter().zip(call.send_items(calls::describe_groups(ids)).await?) {
+            *first = second;
+        }
+    }
+    Ok(described.map(|group| match group {
         AnyDescribedGroup::Classic(group) => classic_group(group),
         AnyDescribedGroup::Consumer(group) => consumer_group(group),
     }))

@@ -3,7 +3,7 @@
 use milena::admin::{GroupLag, GroupState, ResetTarget};
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::ApiKey;
-use milena_protocol::messages::{ListGroupsRequest, ListedGroup};
+use milena_protocol::messages::{ConsumerGroupDescribeRequest, ListGroupsRequest, ListedGroup};
 
 use super::*;
 
@@ -92,6 +92,31 @@ async fn topic_that_the_group_has_left_is_not_in_the_total() -> TestResult {
         assert_eq!((left.is_topic_left, left.lag()), (true, Some(3)), "{protocol}");
         assert_eq!((group.total(), group.is_total_partial()), (Some(0), false), "{protocol}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn group_that_changes_its_type_is_described() -> TestResult {
+    let cluster = EmbeddedCluster::builder().brokers(1).memory().start().await?;
+    let admin = Admin::new(cluster.bootstrap())?;
+    admin.create_topic(NewTopic::new("t").partitions(1)).await?;
+    admin.alter_group_offsets("g", [(first(), 0)]).await?.all()?;
+    let mut consumer =
+        Consumer::builder(cluster.bootstrap()).group("g").set("group.protocol", "consumer").build()?;
+    consumer.subscribe(["t"])?;
+    let joined = async {
+        while admin.describe_groups(["g"]).await?.one()?.members.is_empty() {
+            let _no_records = tokio::time::timeout(Duration::from_millis(20), consumer.poll()).await;
+        }
+        Ok::<_, milena::Error>(())
+    };
+    tokio::time::timeout(LIMIT, joined).await??;
+    let still_classic = InterceptAction::change::<ConsumerGroupDescribeRequest>(|response| {
+        response.groups[0].error_code = milena::ErrorCode::GROUP_ID_NOT_FOUND;
+    });
+    let fault = cluster.intercept(Intercept::on(ApiKey::ConsumerGroupDescribe).times(1), still_classic)?;
+    assert_eq!(admin.describe_groups(["g"]).await?.one()?.members.len(), 1);
+    assert_eq!(fault.hits(), Some(1));
     Ok(())
 }
 
