@@ -58,13 +58,12 @@ pub(super) struct Backoffs {
 
 impl Backoffs {
     pub(super) fn new(config: &ClientConfig) -> Self {
+        // A timeout of 0 would never grow, so no attempt could succeed. Without a backoff, they would also follow each other at once.
+        let setup_base = config.connection_setup_timeout.max(Duration::from_millis(1));
         Self {
             reconnect: ExponentialBackoff::new(config.reconnect_backoff, config.reconnect_backoff_max),
-            setup: ExponentialBackoff::new(
-                config.connection_setup_timeout,
-                config.connection_setup_timeout_max,
-            ),
-            setup_base: config.connection_setup_timeout,
+            setup: ExponentialBackoff::new(setup_base, config.connection_setup_timeout_max),
+            setup_base,
         }
     }
 

@@ -101,6 +101,16 @@ fn connections_15_setup_timeout_grows_after_failed_connects() {
 }
 
 #[test]
+fn connections_15_setup_timeout_of_zero_grows_too() {
+    let mut config = config(1);
+    (config.connection_setup_timeout, config.reconnect_backoff) = (ms(0), ms(0));
+    let mut harness = Bare::harness(1, &config);
+    harness.engine.wanted = vec![1];
+    harness.advance(secs(1));
+    assert!(harness.engine.network.is_ready(1, harness.now));
+}
+
+#[test]
 fn connections_16_name_is_resolved_again_after_all_addresses() {
     let mut harness = three_addresses();
     harness.run_until(secs(1), |h| h.engine.network.is_ready(1, h.now));
