@@ -191,7 +191,9 @@ impl Change<'_> {
         }
         // Otherwise the leader may count with other replicas than the controller, or bring back lost records.
         let mut lost = archived.losses.iter().flat_map(|loss| &loss.batches);
+        // A log that has lost its first segment has the high watermark at its new start. That commits no record.
         if assigned.leader_epoch == self.view.leader_epoch
+            && offset > self.view.log_start_offset
             && lost.all(|batch| batch.header().next_offset() != offset)
         {
             let copies = replicas.values().filter(|replica| replica.longest >= offset).count();
