@@ -66,10 +66,12 @@ impl Program {
     fn new(sim: &Arc<Sim>, machine: u32, plan: &ProgramPlan, chance: Chance) -> Arc<Self> {
         let instances = &mut sim.history().instances;
         let (instance, name) = (instances.len(), format!("{}.{}", plan.name, instances.len()));
+        let timeout_ms = plan.producer.number("transaction.timeout.ms");
         instances.push(Instance {
             name: name.clone(),
             machine,
             started_at: sim.now(),
+            transaction_timeout: timeout_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())),
             ..Instance::default()
         });
         Arc::new(Self {

@@ -52,6 +52,8 @@ fn is_explained(history: &History, instance: &Instance, ProgramError { at, error
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, Duration::ZERO, *at) => {
             true
         }
+        // As in Kafka, offsets meet a fatal error if their transaction times out between their verification and their write.
+        (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH)) if may_time_out_early(history, instance) => true,
         (_, Some(code)) if error.is_fatal() && FENCED.contains(&code) => {
             may_be_fenced(history, instance, *at)
         }
@@ -63,6 +65,11 @@ fn is_explained(history: &History, instance: &Instance, ProgramError { at, error
         (ErrorKind::Refused, None) => error.fault() != Fault::Caller,
         _ => !error.is_fatal(),
     }
+}
+
+/// Whether a jump of a clock may let the coordinator abort a transaction before the producer does.
+fn may_time_out_early(history: &History, instance: &Instance) -> bool {
+    history.cluster.clock_skew_max >= instance.transaction_timeout.unwrap_or(TRANSACTION_TIMEOUT)
 }
 
 fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
@@ -79,7 +86,7 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
     // As in Kafka, only the memory of a coordinator has the epoch before the last one.
     let has_repeated = matches!(own.raised_from[..], [.., before, last] if before == last);
     // Without it, the coordinator cannot tell a transaction that has timed out from a replaced producer.
-    let may_have_timed_out = history.cluster.clock_skew_max >= TRANSACTION_TIMEOUT;
+    let may_have_timed_out = may_time_out_early(history, own);
     // Below version 2, the coordinator fences a producer whose transaction has timed out.
     has_rival
         || has_late_copy

@@ -31,6 +31,8 @@ pub struct Instance {
     pub machine: u32,
     /// When it started.
     pub started_at: Duration,
+    /// Its transaction.timeout.ms, if that is not the default.
+    pub transaction_timeout: Option<Duration>,
     /// When its transactional producer was built.
     pub initialized_at: Option<Duration>,
     /// When it ended or crashed.
