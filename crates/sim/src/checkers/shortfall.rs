@@ -27,7 +27,15 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
         let machine = history.producers.get(&producer);
         machine.is_some_and(|machine| machine.promises.is_idempotent || !machine.world.has_bad_connections)
     };
-    let has_order = |_: &_, place: &Place| is_compared(place.record.producer);
+    // Whether a record may have a later copy is decided below. That copy has no order.
+    let mut first_copies = BTreeMap::new();
+    for place in places(history).filter(|place| !place.is_lost) {
+        first_copies.entry((place.topic_id, place.record)).or_insert(place.offset);
+    }
+    let has_order = |_: &_, place: &Place| {
+        is_compared(place.record.producer)
+            && first_copies.get(&(place.topic_id, place.record)) == Some(&place.offset)
+    };
     // A broker that has forgotten the producer writes the copy on the second connection too (docs/produce.md).
     let is_once = |producer| {
         let is_forgotten =
