@@ -37,7 +37,7 @@ pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;
 pub(crate) use share_groups::{DEAD_LETTERS, SHARE_GROUP};
 pub use transactions::{LEDGER, OUTPUT, TransactionPlan};
-pub(crate) use transactions::{OWN_BATCH_BYTES_MAX, OWN_PARTITIONS};
+pub(crate) use transactions::{OWN_BATCH_BYTES_MAX, OWN_PARTITIONS, PROCESSOR_GROUP, RENEWAL_INTERVAL};
 
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -169,6 +169,7 @@ impl Run {
                 .push(format!("a producer has not ended: {end_timeout:?} after its last record"));
         }
         self.wait_for_calm().await;
+        transactions::pass_quiet_night(&sim).await;
         // The input is complete only now, and the last results need their replicas too. Meanwhile a program may begin a transaction.
         for _ in (0..END_ATTEMPTS).filter(|_| sim.plan.transactions.is_some()) {
             let has_ended = transactions::wait_for_end(&sim).await;

@@ -1,7 +1,9 @@
-//! What an operator does to the running cluster: `topics` are created and deleted, `replicas` move, and `settings` change.
+//! What an operator does to the running cluster: `topics` are created and deleted, `replicas` move, `settings` change, and `offsets`
+//! are read.
 //!
 //! The operator calls the brokers directly, so that the faults of the network do not stop it. A call fails if its broker is not healthy.
 
+pub(crate) mod offsets;
 pub(crate) mod replicas;
 pub(crate) mod settings;
 pub(crate) mod topics;

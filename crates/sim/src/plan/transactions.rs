@@ -54,6 +54,11 @@ const OUTPUT_SETTINGS: &[Setting] = &[
     Setting::one_of("min.cleanable.dirty.ratio", &["0", "0.1"]).percent(70),
 ];
 
+/// The group of the processors.
+pub(crate) const PROCESSOR_GROUP: &str = "billing";
+/// How often a `TransactSession` renews its offsets in a quiet night (transactions_82).
+pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
+
 /// The parameters of the transactions.
 #[derive(Debug, Clone)]
 pub struct TransactionPlan {
@@ -71,6 +76,8 @@ pub struct TransactionPlan {
     pub writers: Vec<ProgramPlan>,
     /// The consumers with read_committed.
     pub readers: Vec<ProgramPlan>,
+    /// Whether the processors get no input for longer than offsets.retention.minutes, after they have done their work.
+    pub has_quiet_night: bool,
 }
 
 impl TransactionPlan {
@@ -79,13 +86,21 @@ impl TransactionPlan {
         let mut plan = Self::draw_writers(swarm, swarm.pick("writers", &[0, 1, 1, 2]));
         let reset = swarm.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
         let are_static = swarm.has("static-processors", 25);
+        plan.has_quiet_night = swarm.has("quiet-night", 4);
+        if plan.has_quiet_night {
+            plan.broker.set("offsets.retention.minutes", 1);
+            plan.broker.set("offsets.retention.check.interval.ms", 1_000);
+        }
         for index in 0..swarm.pick("processors", &[1, 2, 2, 3]) {
             let name = format!("processor-{index}");
             let mut consumer = plan.coordinator.member_settings(swarm, &name);
-            consumer.set("group.id", "billing");
+            consumer.set("group.id", PROCESSOR_GROUP);
             consumer.set("isolation.level", "read_committed");
             consumer.set("enable.auto.commit", false);
             consumer.set("auto.offset.reset", reset);
+            if plan.has_quiet_night {
+                consumer.set("metadata.max.age.ms", RENEWAL_INTERVAL.as_millis());
+            }
             if are_static {
                 consumer.set("group.instance.id", &name);
             }
@@ -123,6 +138,7 @@ impl TransactionPlan {
             output: swarm.settings(OUTPUT, OUTPUT_SETTINGS),
             processors: Vec::new(),
             readers: Vec::new(),
+            has_quiet_night: false,
         }
     }
 

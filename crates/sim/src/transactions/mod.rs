@@ -16,8 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::checkers::exactly_once;
-use crate::operator::topics;
-use crate::plan::{LEDGER, OUTPUT, OWN_PARTITIONS, secs};
+use crate::operator::{offsets, topics};
+use crate::plan::{LEDGER, OUTPUT, OWN_PARTITIONS, PROCESSOR_GROUP, ProgramPlan, RENEWAL_INTERVAL, secs};
 use crate::sim::Sim;
 use crate::supervisor::supervise;
 
@@ -50,6 +50,34 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     }
     for (program, machine) in plan.readers.iter().zip(&mut machines) {
         tasks.spawn(supervise(Arc::clone(sim), machine, program.clone(), until, reader::read));
+    }
+}
+
+/// Lets the processors idle until their offsets would have expired. Sessions that run without an error must keep them (transactions_82).
+pub(crate) async fn pass_quiet_night(sim: &Sim) {
+    let Some(plan) = sim.plan.transactions.as_ref().filter(|plan| plan.has_quiet_night) else { return };
+    let renews = |plan: &ProgramPlan| !plan.is_extreme() && !processor::sends_offsets_by_hand(sim, plan);
+    if !plan.processors.iter().all(renews) || !wait_for_end(sim).await {
+        return;
+    }
+    let evening = sim.now();
+    // Offsets that are about to expire now are either renewed or gone after this time.
+    sleep(RENEWAL_INTERVAL * 2).await;
+    let before = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
+    let retention = sim.history().cluster.offsets_retention.unwrap_or_default();
+    sleep(retention + secs(10)).await;
+    let after = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
+    let machines: Vec<_> = sim.plan.member_ids().take(plan.processors.len()).collect();
+    let is_undisturbed =
+        sim.history().instances.iter().filter(|of| machines.contains(&of.machine)).all(|of| {
+            of.ended_at.is_none_or(|at| at < evening) && of.errors.iter().all(|error| error.at < evening)
+        });
+    if let Some((before, after)) = before.zip(after).filter(|_| is_undisturbed) {
+        sim.visit("transactions: a quiet night has passed");
+        let expired = before.difference(&after).next();
+        let violation =
+            expired.map(|partition| format!("offset expired: {partition:?} has a running processor"));
+        sim.history().broken.extend(violation);
     }
 }
 

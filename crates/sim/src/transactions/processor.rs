@@ -9,14 +9,15 @@ use milena::{ErrorKind, GroupConsumer, Result};
 use super::sending::{Attempt, Sink};
 use super::writer;
 use crate::history::InputId;
-use crate::plan::{LEDGER, OUTPUT, TOPIC};
+use crate::plan::{LEDGER, OUTPUT, ProgramPlan, TOPIC};
+use crate::sim::Sim;
 use crate::supervisor::Program;
 
 /// Writes one result for each record of the input and of the ledger.
 pub(super) async fn process(program: Arc<Program>) -> Result<()> {
     let mut consumer = GroupConsumer::from_properties(program.properties(&program.plan.consumer)).build()?;
     consumer.subscribe([TOPIC, LEDGER])?;
-    if program.sim.plan.swarm.has(&format!("{}-offsets-by-hand", program.plan.name), 25) {
+    if sends_offsets_by_hand(&program.sim, &program.plan) {
         let result = writer::run(&program, Some(&mut consumer)).await;
         let timeout = program.close_timeout();
         return result.and(program.call("close", timeout, consumer.close(timeout)).await.unwrap_or(Ok(())));
@@ -28,6 +29,11 @@ pub(super) async fn process(program: Arc<Program>) -> Result<()> {
     }
     let timeout = program.close_timeout();
     program.call("close", timeout, session.close(timeout)).await.unwrap_or(Ok(()))
+}
+
+/// Whether a processor uses no `TransactSession`.
+pub(super) fn sends_offsets_by_hand(sim: &Sim, plan: &ProgramPlan) -> bool {
+    sim.plan.swarm.has(&format!("{}-offsets-by-hand", plan.name), 25)
 }
 
 async fn run_session(program: &Arc<Program>, session: &mut TransactSession) -> Result<()> {
