@@ -70,8 +70,6 @@ const NARROW_SECONDS: u64 = 60;
 const NARROW_TIMEOUT: Duration = Duration::from_secs(135);
 /// It is as long as the broker's `127.0.0.1`, as the proxy requires.
 const BROKER_NAME: &str = "b-01.test";
-/// By then, the programs of the other cases have started.
-const CALM_AFTER: Duration = Duration::from_secs(40);
 const NAME_CHANGE_DELAY: Duration = Duration::from_secs(2);
 
 fn workload(records: u64, partitions: i32) -> Workload {
@@ -188,16 +186,18 @@ fn narrow_links(bench: &mut Bench) -> Result<()> {
             run: Box::new(move |one| consume_narrow(&workload, link, &topic, one)),
         });
     }
-    // The last case needs a calm machine, so it starts after the others.
+    run_side_by_side(bench, &cases);
+    // This case needs a calm machine: a program that starts slowly sends all its records at once, before the fault.
     let run = Box::new(|one: &Contestant| change_address(cluster, one));
-    cases.push(Case { name: NEW_ADDRESS.to_owned(), contestants: with_defaults(), run });
+    run_side_by_side(bench, &[Case { name: NEW_ADDRESS.to_owned(), contestants: with_defaults(), run }]);
+    Ok(())
+}
+
+fn run_side_by_side(bench: &mut Bench, cases: &[Case<'_>]) {
     thread::scope(|scope| {
         let mut runs = Vec::new();
-        for Case { name, contestants, run } in &cases {
+        for Case { name, contestants, run } in cases {
             eprintln!("{name}");
-            if name == NEW_ADDRESS {
-                thread::sleep(CALM_AFTER);
-            }
             for one in (0..bench.rounds(ROUNDS)).flat_map(|_| contestants) {
                 runs.push((name, &one.name, scope.spawn(move || run(one))));
                 // Only the starts need CPU time.
@@ -208,7 +208,6 @@ fn narrow_links(bench: &mut Bench) -> Result<()> {
             bench.add_outcome(case, client, run.join().expect("the run has not panicked"));
         }
     });
-    Ok(())
 }
 
 /// Returns `None` for a client that has begun its transfer, and then has crashed or has not ended in time.
