@@ -102,6 +102,8 @@ pub struct TransactionRules {
 pub struct TransactionHistory {
     /// What the settings allow.
     pub rules: TransactionRules,
+    /// Until this time, each `TransactSession` ends at once, as in a deployment of all instances.
+    pub stopped_until: Duration,
     /// The machines of the writers.
     pub writers: Vec<u32>,
     /// All transactions, in the order in which they began.

@@ -26,6 +26,8 @@ const WORK_TIMEOUT: Duration = secs(120);
 /// Programs that need longer repeat their work for ever.
 const RUN_TIME_MAX: Duration = secs(3_000);
 const PAUSE_MAX: Duration = secs(20);
+/// How long all processors are stopped after a quiet night.
+const DEPLOYMENT: Duration = secs(10);
 /// The largest metadata.max.age.ms of a program that works.
 const METADATA_MAX_AGE: Duration = secs(300);
 
@@ -53,7 +55,7 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     }
 }
 
-/// Lets the processors idle until their offsets would have expired. Sessions that run without an error must keep them (transactions_82).
+/// Lets the processors idle for longer than offsets are kept, and then restarts them. Their offsets must still exist (transactions_82).
 pub(crate) async fn pass_quiet_night(sim: &Sim) {
     let Some(plan) = sim.plan.transactions.as_ref().filter(|plan| plan.has_quiet_night) else { return };
     let renews = |plan: &ProgramPlan| !plan.is_extreme() && !processor::sends_offsets_by_hand(sim, plan);
@@ -66,17 +68,20 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
     let before = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
     let retention = sim.history().cluster.offsets_retention.unwrap_or_default();
     sleep(retention + secs(10)).await;
-    let after = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
     let machines: Vec<_> = sim.plan.member_ids().take(plan.processors.len()).collect();
     let is_undisturbed =
         sim.history().instances.iter().filter(|of| machines.contains(&of.machine)).all(|of| {
             of.ended_at.is_none_or(|at| at < evening) && of.errors.iter().all(|error| error.at < evening)
         });
+    // A coordinator deletes offsets of subscribed topics only while the group is empty.
+    sim.history().transactions.stopped_until = sim.now() + DEPLOYMENT;
+    sleep(DEPLOYMENT).await;
+    let after = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
     if let Some((before, after)) = before.zip(after).filter(|_| is_undisturbed) {
         sim.visit("transactions: a quiet night has passed");
         let expired = before.difference(&after).next();
-        let violation =
-            expired.map(|partition| format!("offset expired: {partition:?} has a running processor"));
+        let violation = expired
+            .map(|partition| format!("offset expired: {partition:?}, after a short stop of its processor"));
         sim.history().broken.extend(violation);
     }
 }

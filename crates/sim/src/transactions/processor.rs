@@ -38,7 +38,8 @@ pub(super) fn sends_offsets_by_hand(sim: &Sim, plan: &ProgramPlan) -> bool {
 
 async fn run_session(program: &Arc<Program>, session: &mut TransactSession) -> Result<()> {
     let control = session.control();
-    while !program.is_stopping() {
+    let is_stopped = || program.sim.history().transactions.stopped_until > program.sim.now();
+    while !program.is_stopping() && !is_stopped() {
         let result = match program.poll(session.next()).await {
             None => Ok(()),
             Some(Ok(None)) => break,
