@@ -1,6 +1,6 @@
 //! The operator looks at the committed offsets of a group.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use milena_protocol::messages::OffsetFetchRequest;
 
@@ -10,14 +10,17 @@ use crate::sim::Sim;
 /// The last version of OffsetFetch for a single group.
 const VERSION: i16 = 7;
 
-/// Returns the partitions for which a group has an offset. `None` if no broker responds as its coordinator.
-pub(crate) async fn committed_partitions(sim: &Sim, group: &str) -> Option<BTreeSet<(String, i32)>> {
+/// Returns the offsets of a group, by topic and partition. `None` if no broker responds as its coordinator.
+pub(crate) async fn committed(sim: &Sim, group: &str) -> Option<BTreeMap<(String, i32), i64>> {
     let request = OffsetFetchRequest { group_id: group.to_owned(), topics: None, ..Default::default() };
     for broker in live_brokers(sim) {
         let response = send(sim, broker, VERSION, &request).await;
         if let Some(response) = response.filter(|response| response.error_code.is_ok()) {
             let partitions = response.topics.iter().flat_map(|topic| {
-                topic.partitions.iter().map(|partition| (topic.name.clone(), partition.partition_index))
+                topic
+                    .partitions
+                    .iter()
+                    .map(|of| ((topic.name.clone(), of.partition_index), of.committed_offset))
             });
             return Some(partitions.collect());
         }

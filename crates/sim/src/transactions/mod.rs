@@ -65,7 +65,7 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
     let evening = sim.now();
     // Offsets that are about to expire now are either renewed or gone after this time.
     sleep(RENEWAL_INTERVAL * 2).await;
-    let before = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
+    let before = offsets::committed(sim, PROCESSOR_GROUP).await;
     let retention = sim.history().cluster.offsets_retention.unwrap_or_default();
     sleep(retention + secs(10)).await;
     let machines: Vec<_> = sim.plan.member_ids().take(plan.processors.len()).collect();
@@ -76,13 +76,19 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
     // A coordinator deletes offsets of subscribed topics only while the group is empty.
     sim.history().transactions.stopped_until = sim.now() + DEPLOYMENT;
     sleep(DEPLOYMENT).await;
-    let after = offsets::committed_partitions(sim, PROCESSOR_GROUP).await;
+    let after = offsets::committed(sim, PROCESSOR_GROUP).await;
     if let Some((before, after)) = before.zip(after).filter(|_| is_undisturbed) {
         sim.visit("transactions: a quiet night has passed");
-        let expired = before.difference(&after).next();
-        let violation = expired
-            .map(|partition| format!("offset expired: {partition:?}, after a short stop of its processor"));
-        sim.history().broken.extend(violation);
+        let mut history = sim.history();
+        // The next consumer cannot use an offset that retention has passed, so nothing renews it.
+        let is_in_log = |(topic, index): &(String, i32), offset: i64| {
+            let mut ids = history.archive.topic_ids(topic);
+            ids.all(|id| offset >= history.log_start_offset(id, *index, Duration::MAX))
+        };
+        let expired = before.iter().find(|(at, offset)| !after.contains_key(at) && is_in_log(at, **offset));
+        let violation =
+            expired.map(|of| format!("offset expired: {of:?}, after a short stop of its processor"));
+        history.broken.extend(violation);
     }
 }
 
