@@ -81,8 +81,9 @@ fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChang
     if !SALT_BYTES.contains(&upsertion.salt.len()) {
         return unacceptable("The salt must have 1 to 1024 bytes.");
     }
-    if upsertion.salted_password.len() != hash.size() {
-        return unacceptable("The salted password must have the size of the mechanism's hash.");
+    // As in Kafka, any other size is accepted: tests of admin tools send placeholders.
+    if upsertion.salted_password.is_empty() {
+        return unacceptable("The salted password must not be empty.");
     }
     let keys = ScramKeys::from_salted_password(hash, &upsertion.salted_password);
     Ok((hash, Some(ScramCredential::new(keys, &upsertion.salt, iterations))))

@@ -56,7 +56,6 @@ async fn security_42_each_user_succeeds_or_fails_alone() {
         ("c", 1, 16_384, ErrorCode::NONE),
         ("d", 1, 16_385, ErrorCode::UNACCEPTABLE_CREDENTIAL),
         ("e", 3, 4096, ErrorCode::UNSUPPORTED_SASL_MECHANISM),
-        ("short key", 2, 4096, ErrorCode::UNACCEPTABLE_CREDENTIAL),
         ("twice", 1, 4096, ErrorCode::DUPLICATE_RESOURCE),
     ];
     let upsertions = cases.map(|(name, mechanism, iterations, _)| ScramCredentialUpsertion {
@@ -79,6 +78,19 @@ async fn security_42_each_user_succeeds_or_fails_alone() {
     let named = client.call(0, &DescribeUserScramCredentialsRequest { users }).await.results;
     let codes: Vec<_> = named.iter().map(|result| result.error_code).collect();
     assert_eq!(codes, [ErrorCode::RESOURCE_NOT_FOUND, ErrorCode::NONE, ErrorCode::DUPLICATE_RESOURCE]);
+}
+
+#[tokio::test]
+async fn security_42_salted_password_has_any_size_but_zero() {
+    let broker = start(&[]).await.unwrap();
+    let valid = upsertion("ada", "p");
+    for (size, expected) in
+        [(0, ErrorCode::UNACCEPTABLE_CREDENTIAL), (18, ErrorCode::NONE), (200, ErrorCode::NONE)]
+    {
+        let salted_password = Bytes::from(vec![1_u8; size]);
+        let upsertions = vec![ScramCredentialUpsertion { salted_password, ..valid.clone() }];
+        assert_eq!(alter(&broker, upsertions, &[]).await, [expected], "{size} bytes");
+    }
 }
 
 #[tokio::test]
