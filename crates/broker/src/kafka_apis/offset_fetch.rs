@@ -184,8 +184,9 @@ fn committed(
     let mut answered = SortedMap::<_, SortedSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
         let answered = answered.entry(requested.topic.clone().ok()).or_default();
+        let id = (version >= TOPIC_ID_VERSION).then_some(requested.topic_id);
         let found = |partition| match &requested.topic {
-            Ok(topic) => answered.insert(partition).then(|| offset_of(offsets, topic, partition)),
+            Ok(topic) => answered.insert(partition).then(|| offset_of(offsets, topic, id, partition)),
             Err(code) => Some(OffsetFetchResponsePartitions { error_code: *code, ..none(partition) }),
         };
         let partitions = requested.partitions.into_iter().filter_map(found).collect();
@@ -212,7 +213,13 @@ fn all(
     requested.filter(|topic| version < TOPIC_ID_VERSION || !topic.topic_id.is_zero()).collect()
 }
 
-fn offset_of(offsets: &FetchedOffsets, topic: &str, partition: i32) -> OffsetFetchResponsePartitions {
+/// `topic_id` is the one in the request, if that has ids.
+fn offset_of(
+    offsets: &FetchedOffsets,
+    topic: &str,
+    topic_id: Option<Uuid>,
+    partition: i32,
+) -> OffsetFetchResponsePartitions {
     if offsets.unstable.contains(&(topic.to_owned(), partition)) {
         return OffsetFetchResponsePartitions {
             error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
@@ -220,6 +227,12 @@ fn offset_of(offsets: &FetchedOffsets, topic: &str, partition: i32) -> OffsetFet
         };
     }
     match offsets.committed.get(topic).and_then(|partitions| partitions.get(&partition)) {
+        // A stale MetadataCache gives the id of a deleted topic the name of its successor.
+        Some(committed)
+            if !committed.topic_id.is_zero() && topic_id.is_some_and(|id| id != committed.topic_id) =>
+        {
+            OffsetFetchResponsePartitions { error_code: ErrorCode::UNKNOWN_TOPIC_ID, ..none(partition) }
+        }
         Some(committed) => OffsetFetchResponsePartitions {
             partition_index: partition,
             committed_offset: committed.offset,
@@ -262,4 +275,27 @@ fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchR
         error_code: code,
     });
     OffsetFetchResponse { groups, ..Default::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use milena_protocol::messages::OffsetCommitValue;
+
+    use super::*;
+
+    #[test]
+    fn coordinator_34_id_of_a_deleted_topic_gets_no_offset_of_its_successor() {
+        let (deleted, successor) = (Uuid([1; 16]), Uuid([2; 16]));
+        let offset = OffsetCommitValue { offset: 25, topic_id: successor, ..Default::default() };
+        let mut offsets = FetchedOffsets { committed: SortedMap::new(), unstable: SortedSet::new() };
+        offsets.committed.entry("t".to_owned()).or_default().insert(0, offset);
+        for (topic_id, expected) in [
+            (None, (ErrorCode::NONE, 25)),
+            (Some(successor), (ErrorCode::NONE, 25)),
+            (Some(deleted), (ErrorCode::UNKNOWN_TOPIC_ID, -1)),
+        ] {
+            let found = offset_of(&offsets, "t", topic_id, 0);
+            assert_eq!((found.error_code, found.committed_offset), expected, "{topic_id:?}");
+        }
+    }
 }
