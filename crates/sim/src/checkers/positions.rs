@@ -66,6 +66,8 @@ struct Track<'a> {
     seeks: Vec<StartAt>,
     /// Whether each OffsetFetch shows a new assignment. A seek or a call of the program hides that.
     shows_assignments: bool,
+    /// Whether a listener reports each assignment and its end.
+    has_listener: bool,
     ownership: Ownership,
 }
 
@@ -82,6 +84,7 @@ impl<'a> Track<'a> {
             topic_ids: Vec::new(),
             seeks: Vec::new(),
             shows_assignments: true,
+            has_listener: false,
             ownership: Ownership::default(),
         }
     }
@@ -90,7 +93,10 @@ impl<'a> Track<'a> {
     fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
         self.evidence.add(id, &event.step);
         match event.step {
-            Step::Assigned(start) => return self.assign(Cursor::Start(start), id),
+            Step::Assigned(start) => {
+                self.has_listener = true;
+                return self.assign(Cursor::Start(start), id);
+            }
             Step::GotReader => return self.assign(Cursor::NewReader, self.ownership.since),
             Step::Released(_) => {
                 (self.cursor, self.is_paused) = (Cursor::Unassigned, false);
@@ -115,6 +121,8 @@ impl<'a> Track<'a> {
             Step::EpochEnd(end) => {
                 self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end && !self.history.has_lost_any());
             }
+            // The partition returns records and was not released, so this is a late copy of the request.
+            Step::LookedUp(..) if self.has_listener && matches!(self.cursor, Cursor::Next(_)) => {}
             // A late response to an earlier attempt is no new assignment.
             Step::LookedUp(_, sent) if self.shows_assignments && sent >= self.ownership.since => {
                 self.ownership = Ownership { since: id, ..Ownership::default() };
