@@ -181,9 +181,14 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
 /// Waits until the group has finished all records, or should have finished them.
 pub(crate) async fn wait_for_end(sim: &Sim) {
     let Some(plan) = &sim.plan.share else { return };
-    let until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
+    let (mut until, mut delivered) = (Instant::now() + WORK_TIMEOUT + plan.recovery_time(), 0);
     while Instant::now() < until && !share_group::is_finished(&sim.history(), sim.now()) {
         sleep(secs(1)).await;
+        // A member that leaves after each poll is slow, but it gets further records.
+        let count = sim.history().share.records.len();
+        if std::mem::replace(&mut delivered, count) < count {
+            until = until.max(Instant::now() + WORK_TIMEOUT);
+        }
     }
 }
 
