@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::producers::{Conditions, Place, places};
-use crate::history::{History, Outcome, RecordId, Sent};
+use crate::history::{History, Outcome, RecordId, Sent, TOPIC};
 
 pub(super) fn check(history: &History) -> Vec<String> {
     let mut found: BTreeMap<RecordId, Vec<Place>> = BTreeMap::new();
@@ -49,8 +49,19 @@ fn judge(
         partition.is_none_or(|partition| partition == place.partition)
             && offset.is_none_or(|offset| offset == place.offset)
     };
-    if !is_kept || places.iter().any(is_reported) {
+    if !is_kept || places.iter().any(is_reported) || is_destroyed(history, partition.zip(offset)) {
         return None;
     }
     Some(if places.is_empty() { "lost" } else { "moved" })
+}
+
+/// Whether a damaged broker has lost the segment with this partition and offset. If that was the only copy, the record was never seen as
+/// committed. But as in Kafka, the broker still knows its sequence number, and acknowledges a retry.
+fn is_destroyed(history: &History, place: Option<(i32, i64)>) -> bool {
+    let Some((partition, offset)) = place else { return false };
+    let logs = history.archive.topic_ids(TOPIC).filter_map(|id| history.archive.logs.get(&(id, partition)));
+    let mut removals = logs.flat_map(|log| &log.removals);
+    removals.any(|removal| {
+        history.cluster.damaged_brokers.contains(&removal.broker) && removal.start_offset > offset
+    })
 }
