@@ -220,6 +220,10 @@ fn offset_of(
     topic_id: Option<Uuid>,
     partition: i32,
 ) -> OffsetFetchResponsePartitions {
+    // A stale MetadataCache still has a deleted topic. Its offsets are gone, but "no offset" would make a consumer read it again.
+    if topic_id.is_some_and(|id| offsets.topic_ids.get(topic) != Some(&id)) {
+        return OffsetFetchResponsePartitions { error_code: ErrorCode::UNKNOWN_TOPIC_ID, ..none(partition) };
+    }
     if offsets.unstable.contains(&(topic.to_owned(), partition)) {
         return OffsetFetchResponsePartitions {
             error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT,
@@ -227,12 +231,6 @@ fn offset_of(
         };
     }
     match offsets.committed.get(topic).and_then(|partitions| partitions.get(&partition)) {
-        // A stale MetadataCache gives the id of a deleted topic the name of its successor.
-        Some(committed)
-            if !committed.topic_id.is_zero() && topic_id.is_some_and(|id| id != committed.topic_id) =>
-        {
-            OffsetFetchResponsePartitions { error_code: ErrorCode::UNKNOWN_TOPIC_ID, ..none(partition) }
-        }
         Some(committed) => OffsetFetchResponsePartitions {
             partition_index: partition,
             committed_offset: committed.offset,
@@ -284,10 +282,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn coordinator_34_id_of_a_deleted_topic_gets_no_offset_of_its_successor() {
+    fn coordinator_34_id_of_a_deleted_topic_is_unknown() {
         let (deleted, successor) = (Uuid([1; 16]), Uuid([2; 16]));
         let offset = OffsetCommitValue { offset: 25, topic_id: successor, ..Default::default() };
-        let mut offsets = FetchedOffsets { committed: SortedMap::new(), unstable: SortedSet::new() };
+        let mut offsets = FetchedOffsets {
+            committed: SortedMap::new(),
+            topic_ids: SortedMap::new(),
+            unstable: SortedSet::new(),
+        };
+        assert_eq!(offset_of(&offsets, "t", Some(deleted), 0).error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+        offsets.topic_ids.insert("t".to_owned(), successor);
         offsets.committed.entry("t".to_owned()).or_default().insert(0, offset);
         for (topic_id, expected) in [
             (None, (ErrorCode::NONE, 25)),

@@ -1,8 +1,8 @@
 //! Operations on the committed offsets of a group.
 
 use milena_collections::{SortedMap, SortedSet};
-use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
+use milena_protocol::{ErrorCode, Uuid};
 
 use super::classic::MemberInGeneration;
 use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, topics_of};
@@ -23,6 +23,8 @@ pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 #[derive(Debug)]
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
+    /// The topics that these names mean for the coordinator. A deleted topic is missing, also if the MetadataCache still has it.
+    pub(crate) topic_ids: SortedMap<String, Uuid>,
     /// The topics and partitions that have offsets in open transactions.
     pub(crate) unstable: SortedSet<(String, i32)>,
 }
@@ -126,8 +128,10 @@ pub(super) fn fetch(
             }
         }
     }
-    context
-        .respond(to, Ok(FetchedOffsets { committed: found, unstable: state.pending.partitions(group_id) }));
+    let names = topics.into_iter().flatten().map(|(topic, _)| topic).chain(found.keys());
+    let topic_ids = names.filter_map(|name| Some((name.clone(), cluster.topics.get(name)?.id))).collect();
+    let unstable = state.pending.partitions(group_id);
+    context.respond(to, Ok(FetchedOffsets { committed: found, topic_ids, unstable }));
 }
 
 /// Deletes offsets of a group. The response has a result for each topic: an error if members subscribe to it.
