@@ -58,6 +58,8 @@ fn start(
                 records.iter().filter_map(|record| record.ok()?.value_str().ok()?.parse::<i32>().ok());
             record.send_modify(|record| record.values.extend(values));
         }
+        // The stop can come before the next poll, which would have marked the last records.
+        consumer.mark_handled();
         consumer.close(LIMIT).await
     });
     (stop, task)
