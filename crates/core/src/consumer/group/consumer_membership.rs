@@ -181,7 +181,11 @@ impl ConsumerMembership {
                 self.lifecycle.session.set_heartbeat_interval(interval);
                 self.lifecycle.session.note_heartbeat_accepted();
                 if let Some(assignment) = response.assignment {
+                    let reported = self.reconciliation.reported();
                     self.reconciliation.set_target(assignment);
+                    // No change releases a partition that the member never took, but the coordinator waits for it.
+                    self.unsent.partitions |=
+                        reported.difference(&self.reconciliation.reported()).next().is_some();
                 }
             }
             // In response to a join they are errors: the group has another protocol, for example.
@@ -364,13 +368,21 @@ impl Reconciliation {
         true
     }
 
-    /// Returns the partitions that heartbeats report.
+    /// Returns all partitions that the member has, or may take before the coordinator receives a heartbeat that is submitted now.
+    /// The coordinator may give any other partition to another member (consumer_55).
+    fn reported(&self) -> SortedSet<(Uuid, i32)> {
+        let held = self.applied.iter().chain(self.applying.iter().flatten());
+        let offered = self.target.iter().flat_map(|target| &target.topic_partitions);
+        held.map(|(id, partition)| (*id, partition.partition))
+            .chain(offered.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))))
+            .collect()
+    }
+
+    /// Returns the [`reported`](Self::reported) partitions for a heartbeat.
     fn acknowledged(&self) -> Vec<TopicPartitions> {
         let mut topics: SortedMap<Uuid, Vec<i32>> = SortedMap::new();
-        // Partitions whose callback runs count, too. Otherwise the coordinator could give them to another member.
-        let held: SortedSet<_> = self.applied.iter().chain(self.applying.iter().flatten()).collect();
-        for (id, partition) in held {
-            topics.entry(*id).or_default().push(partition.partition);
+        for (id, partition) in self.reported() {
+            topics.entry(id).or_default().push(partition);
         }
         topics.into_iter().map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions }).collect()
     }

@@ -124,6 +124,18 @@ fn consumer_55_unknown_topic_id_waits_for_the_metadata() {
     assert!(world.members[0].owned.iter().eq(&[TopicPartition::new("new", 0), partition(0)]));
 }
 
+/// The metadata could arrive while the heartbeat waits for its connection. The member would then take the partition.
+#[test]
+fn consumer_55_heartbeat_reports_a_partition_that_waits() {
+    let mut world = World::of_one(1, &[ASSIGNED]);
+    assign(&world, &[&[0], &[7]]);
+    world.run(secs(70));
+    assert_eq!(acknowledged(&mut world).pop(), Some(vec![0, 7]));
+    assign(&world, &[&[0], &[8]]);
+    world.run(secs(2));
+    assert_eq!(acknowledged(&mut world).pop(), Some(vec![0, 8]), "partition 7 is released");
+}
+
 #[test]
 fn field_36_fenced_member_joins_when_all_is_released() {
     let mut world = World::of_one(1, &[ASSIGNED]);
