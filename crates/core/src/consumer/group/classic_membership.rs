@@ -36,7 +36,7 @@ const PROTOCOL_TYPE: &str = "consumer";
 /// How much longer than max.poll.interval.ms JoinGroup and SyncGroup wait. Kafka: `JOIN_GROUP_TIMEOUT_LAPSE`.
 const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
 
-/// How long the leader waits for the metadata of a topic. Then it assigns the known partitions, and starts another
+/// How long the leader waits for the metadata of a topic at most. Then it assigns the known partitions, and starts another
 /// rebalance when the metadata arrives.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -220,7 +220,9 @@ impl ClassicMembership {
         match GroupLeader::new(assignor, response) {
             Ok(leader) => {
                 self.leader = Some(leader);
-                self.phase = ClassicPhase::Leading(turn.now + METADATA_TIMEOUT);
+                // After the rebalance timeout, the coordinator removes a leader that has neither synced nor joined again.
+                let timeout = METADATA_TIMEOUT.min(self.lifecycle.config.max_poll_interval / 2);
+                self.phase = ClassicPhase::Leading(turn.now + timeout);
             }
             Err(error) => self.handle_failure(RequestFailure::Malformed(error), turn),
         }

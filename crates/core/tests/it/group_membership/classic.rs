@@ -170,6 +170,23 @@ fn consumer_45_returning_static_leader_only_watches() {
 }
 
 #[test]
+fn consumer_45_leader_syncs_in_time_without_metadata() {
+    let mut world = World::of_one(2, &[("max.poll.interval.ms", "4000")]);
+    world.peer().script(ApiKey::Metadata, |request, cluster| {
+        let mut response = cluster.metadata(&request.decode());
+        response.topics.retain(|topic| topic.name.as_deref() != Some("other"));
+        request.respond(&response)
+    });
+    world.peer().requests.clear();
+    let other = world.add_unsubscribed(&[]);
+    world.members[other].subscribe(&["t", "other"]);
+    world.run(secs(20));
+    let joined_at = world.peer().asked(ApiKey::JoinGroup)[0].at;
+    let waited = world.peer().asked(ApiKey::SyncGroup)[0].at - joined_at;
+    assert!((secs(2)..secs(3)).contains(&waited), "{waited:?}");
+}
+
+#[test]
 fn consumer_45_only_the_leader_joins_again_for_new_racks() {
     for (rack, member, generation) in [("r", 0, 2), ("r", 1, 1), ("", 0, 1)] {
         let mut world = World::new(2);
