@@ -19,7 +19,7 @@ settings! {
         /// Whether a request for any broker also goes to a second one if the first is slow. Only tests turn it off.
         #[doc(hidden)]
         pub hedges_requests: bool = true,
-        /// Whether requests in flight still wait for a broker that has left the metadata, because they cannot be sent again.
+        /// Whether requests in flight still wait for a broker that has left the metadata, because a retry is impossible or could double records.
         #[doc(hidden)]
         pub awaits_removed_brokers: bool = false,
     }

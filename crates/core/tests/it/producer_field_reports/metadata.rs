@@ -104,19 +104,21 @@ fn connections_18_throttle_time_ends_with_the_connection() {
 }
 
 #[test]
-fn connections_17_record_without_retries_waits_for_a_removed_broker() {
-    let mut config = config();
-    config.retries = 0;
-    config.adapt_defaults(|_| false);
-    let mut test = Test::warm(config, 2, &[2]);
-    test.harness.peer.broker(2).delay = secs(5);
-    let delivery = test.send(0, "a");
-    test.harness.advance(secs(1));
-    test.harness.peer.cluster.brokers.remove(&2);
-    test.shared.metadata().request_update(RefreshReason::Requested);
-    test.harness.advance(secs(2));
-    assert!(test.shared.metadata().view().cluster.node(2).is_none());
-    test.outcome(delivery).expect("the broker responds");
+fn connections_17_record_without_a_safe_retry_waits() {
+    for (key, value) in [("retries", "0"), ("enable.idempotence", "false"), ("acks", "1")] {
+        let mut config = config();
+        config.set(key, value).expect("a valid setting");
+        config.adapt_defaults(|set| set == key);
+        let mut test = Test::warm(config, 2, &[2]);
+        test.harness.peer.broker(2).delay = secs(5);
+        let delivery = test.send(0, "a");
+        test.harness.advance(secs(1));
+        test.harness.peer.cluster.brokers.remove(&2);
+        test.shared.metadata().request_update(RefreshReason::Requested);
+        test.harness.advance(secs(2));
+        assert!(test.shared.metadata().view().cluster.node(2).is_none());
+        test.outcome(delivery).expect("the removed broker responds");
+    }
 }
 
 #[test]
