@@ -216,6 +216,8 @@ impl EmbeddedCluster {
                 },
             );
             cluster.brokers.lock().insert(id, broker);
+            // Otherwise the brokers would race for the role, and a test would rarely meet another controller than broker 1.
+            cluster.wait_for_election().await?;
         }
         cluster.wait("a controller that every broker knows", Self::all_brokers_known).await?;
         for service in services {
@@ -228,6 +230,16 @@ impl EmbeddedCluster {
             data_dir.announce(&cluster.announcement())?;
         }
         Ok(cluster)
+    }
+
+    /// Waits until the registry has a controller. It does not poll, because each start of a cluster would take longer.
+    async fn wait_for_election(&self) -> Result<(), ClusterError> {
+        let mut view = self.registry.watch();
+        let elected = async { view.wait_for(|view| view.controller.is_some()).await.is_ok() };
+        match tokio::time::timeout(WAIT_TIMEOUT, elected).await {
+            Ok(true) => Ok(()),
+            _ => Err(ClusterError::TimedOut { what: "a controller".to_owned(), waited: WAIT_TIMEOUT }),
+        }
     }
 
     async fn start_broker(&self, config: BrokerConfig, faults: BrokerFaults) -> Result<Broker, ClusterError> {
@@ -313,7 +325,7 @@ impl EmbeddedCluster {
         self.brokers.lock().keys().copied().collect()
     }
 
-    /// The id of the controller, if its broker is running, and neither paused nor in a black hole.
+    /// The id of the controller, if its broker is running, and neither paused nor in a black hole. At the start, it is broker 1.
     pub fn controller(&self) -> Option<i32> {
         self.active_controller().map(|(id, _)| id)
     }
