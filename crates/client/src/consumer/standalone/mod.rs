@@ -209,10 +209,11 @@ impl Consumer {
 
     /// Returns the last record of a partition, also if transaction markers or aborted records follow it. None if it has no record.
     ///
-    /// The search replaces the assignment, also if this future is dropped. It waits for brokers like [`poll`](Self::poll).
+    /// The search replaces the assignment, also if this future is dropped.
     ///
     /// # Errors
-    /// Like [`offsets_for`](Self::offsets_for) and [`poll`](Self::poll).
+    /// Like [`offsets_for`](Self::offsets_for) and [`poll`](Self::poll). [`ErrorKind::Timeout`] if the search has not advanced for
+    /// default.api.timeout.ms, for example because the log was truncated meanwhile.
     pub async fn last_record(&mut self, partition: &TopicPartition) -> Result<Option<ConsumerRecord>> {
         let first = self.offsets_for([(partition.clone(), StartAt::Beginning)]).await?[partition];
         let mut end = self.offsets_for([(partition.clone(), StartAt::End)]).await?[partition];
@@ -222,13 +223,26 @@ impl Consumer {
             let from = first.max(end.saturating_sub(window));
             self.assign([(partition.clone(), StartAt::Offset(from))])?;
             while self.control.position(partition) < Some(end)
-                && let Some(records) = self.poll().await?
+                && let Some(records) = self.poll_before(partition, end).await?
             {
                 last = records.iter().try_fold(last, |_, record| record.map(Some))?;
             }
             (end, window) = (from, window.saturating_mul(8));
         }
         self.assign([]).map(|()| last)
+    }
+
+    /// Polls for records that the log had before `end`. It may have lost them since, so the wait has a timeout.
+    async fn poll_before(&mut self, partition: &TopicPartition, end: i64) -> Result<Option<ConsumerRecords>> {
+        let (client, timeout) = (self.control.handle.client().clone(), self.control.timeout);
+        client.until(self.control.clock.now() + timeout, self.poll()).await.unwrap_or_else(|| {
+            let text = format!(
+                "{partition}: the records before offset {end} have not arrived within `default.api.timeout.ms` ({} ms): the leader \
+                 cannot be reached, or it has removed them",
+                timeout.as_millis()
+            );
+            Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
+        })
     }
 
     /// Closes the consumer, and waits until its connections are closed. If this future is dropped, the consumer closes in

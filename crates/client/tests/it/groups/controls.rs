@@ -2,6 +2,9 @@
 
 use milena::consumer::OffsetAndMetadata;
 use milena::{ConsumerRecord, ConsumerRecords};
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
+use milena_protocol::ApiKey;
+use milena_protocol::messages::ListOffsetsRequest;
 use tokio::time::timeout;
 
 use super::*;
@@ -107,6 +110,24 @@ async fn last_record_is_found_before_aborted_ones() -> TestResult {
         let last = timeout(LIMIT, consumer.last_record(&TopicPartition::new("t", partition))).await??;
         assert_eq!(last.map(|record| record.offset), expected, "partition {partition}");
     }
+    Ok(())
+}
+
+/// The leader reports an end that its log does not have, as if it was truncated just afterwards.
+#[tokio::test]
+async fn last_record_ends_after_a_truncation() -> TestResult {
+    let cluster = EmbeddedCluster::builder().memory().brokers(1).start().await?;
+    cluster.create_topic("t", 1, 1).await?;
+    Producer::builder(cluster.bootstrap()).build()?.send(Record::to("t").value("a")).await?.await?;
+    let double_offsets = InterceptAction::change::<ListOffsetsRequest>(|response| {
+        let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        partitions.for_each(|partition| partition.offset *= 2);
+    });
+    let _fault = cluster.intercept(Intercept::on(ApiKey::ListOffsets), double_offsets)?;
+    let mut consumer =
+        Consumer::builder(cluster.bootstrap()).set("default.api.timeout.ms", "1000").build()?;
+    let last = timeout(LIMIT, consumer.last_record(&TopicPartition::new("t", 0))).await?;
+    assert_eq!(last.err().map(|error| error.kind()), Some(ErrorKind::Timeout));
     Ok(())
 }
 
