@@ -229,6 +229,21 @@ fn command_04_refusal_stops_the_copy_if_the_limits_are_unknown() {
     assert_eq!(copied_numbers(&sandbox), Vec::from_iter(0..10));
 }
 
+/// The target refuses the batch, and then its first record alone. None of its settings predicts that.
+#[tokio::test(flavor = "multi_thread")]
+async fn command_04_gap_after_an_unexpected_refusal_is_reported() -> anyhow::Result<()> {
+    let target = EmbeddedCluster::builder().brokers(1).set("log.retention.ms", "-1").start().await?;
+    let (sandbox, mirror) = (Sandbox::new(), format!("mirror -t t --to {}", target.bootstrap()));
+    produce_values(&sandbox, "data", "a b");
+    let refusal = InterceptAction::error(ErrorCode::MESSAGE_TOO_LARGE);
+    let _fault = target.intercept(Intercept::on(ApiKey::Produce).times(2), refusal)?;
+    let error = sandbox.run(&words(&mirror)).error(1);
+    assert!(error.contains("cannot copy offset 0 of t-0") && error.contains("has a gap"), "{error}");
+    let error = sandbox.run(&words(&mirror)).error(1);
+    assert!(error.contains("--continue-at t-0=0"), "the next run must not pass the gap: {error}");
+    Ok(())
+}
+
 #[test]
 fn command_05_each_field_of_each_skipped_record_is_compared() {
     let ping = r#"{"payload":"ping","ts":1}"#.to_owned();
