@@ -187,6 +187,12 @@ impl ClassicMembership {
         turn.client.submit(self.lifecycle.coordinator.clone(), request, turn.now)
     }
 
+    /// The longest wait of the member within a rebalance. The coordinator removes it if it has neither synced nor joined again
+    /// after max.poll.interval.ms.
+    fn rebalance_pause_max(&self) -> Duration {
+        self.lifecycle.config.max_poll_interval / 2
+    }
+
     fn handle_join(&mut self, response: JoinGroupResponse, turn: &mut ConsumerTurn<'_>) {
         let member = &mut turn.state.group.member;
         let generation = self.unsynced.as_ref().unwrap_or(member).generation;
@@ -220,9 +226,8 @@ impl ClassicMembership {
         match GroupLeader::new(assignor, response) {
             Ok(leader) => {
                 self.leader = Some(leader);
-                // After the rebalance timeout, the coordinator removes a leader that has neither synced nor joined again.
-                let timeout = METADATA_TIMEOUT.min(self.lifecycle.config.max_poll_interval / 2);
-                self.phase = ClassicPhase::Leading(turn.now + timeout);
+                self.phase =
+                    ClassicPhase::Leading(turn.now + METADATA_TIMEOUT.min(self.rebalance_pause_max()));
             }
             Err(error) => self.handle_failure(RequestFailure::Malformed(error), turn),
         }
@@ -349,6 +354,8 @@ impl ClassicMembership {
         self.lifecycle.rebalance.fail(reason, turn);
         self.lifecycle.rebalance.begin(reason, turn);
         self.lifecycle.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
+        self.lifecycle.retry.next_at =
+            self.lifecycle.retry.next_at.min(turn.now + self.rebalance_pause_max());
         (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
     }
 

@@ -157,6 +157,20 @@ fn rebootstrap_causes_no_rebalance() {
 }
 
 #[test]
+fn consumer_41_backoff_ends_within_the_rebalance_timeout() {
+    let mut world = World::of_one(
+        1,
+        &[("max.poll.interval.ms", "2000"), ("retry.backoff.ms", "5000"), ("retry.backoff.max.ms", "5000")],
+    );
+    world.peer().requests.clear();
+    world.refuse(ApiKey::Heartbeat, ErrorCode::REBALANCE_IN_PROGRESS, 1);
+    world.refuse(ApiKey::SyncGroup, ErrorCode::REBALANCE_IN_PROGRESS, 2);
+    world.run(secs(20));
+    let gaps = world.peer().gaps(ApiKey::JoinGroup);
+    assert!(gaps.len() == 2 && (secs(1)..ms(1_500)).contains(&gaps[1]), "{gaps:?}");
+}
+
+#[test]
 fn consumer_45_returning_static_leader_only_watches() {
     let set = [("group.instance.id", "i"), ("metadata.max.age.ms", "2000")];
     let mut world = World::of_one(2, &set);
