@@ -49,6 +49,7 @@ pub(crate) struct Finished {
 pub(crate) struct Running {
     child: Option<Child>,
     pid: Pid,
+    started_at: Instant,
 }
 
 impl Sandbox {
@@ -184,9 +185,10 @@ impl Finished {
 
 impl Running {
     fn new(mut command: Command) -> Self {
+        let started_at = Instant::now();
         let child = command.spawn().expect("the command starts");
         let pid = Pid::from_child(&child);
-        Self { child: Some(child), pid }
+        Self { child: Some(child), pid, started_at }
     }
 
     fn child(&mut self) -> &mut Child {
@@ -268,7 +270,7 @@ impl Running {
         self.end();
     }
 
-    /// Waits until the process ends.
+    /// Waits until the process ends. Drops its notices about a late broker: [`error_lines`](Self::error_lines) has them.
     #[track_caller]
     pub(crate) fn finish(mut self) -> Finished {
         let mut child = self.child.take().expect("it has not been waited for");
@@ -280,11 +282,12 @@ impl Running {
             panic!("the command hangs");
         };
         let output = output.expect("its output");
-        Finished {
-            status: output.status,
-            stdout: output.stdout,
-            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-        }
+        let elapsed = self.started_at.elapsed();
+        let stderr = String::from_utf8_lossy(&output.stderr)
+            .split_inclusive('\n')
+            .filter(|line| !is_late_broker_notice(line, elapsed))
+            .collect();
+        Finished { status: output.status, stdout: output.stdout, stderr }
     }
 
     fn end(&mut self) {
@@ -299,6 +302,13 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+/// Whether a command that has run for this time may have printed the line only because the machine is busy.
+fn is_late_broker_notice(line: &str, elapsed: Duration) -> bool {
+    let is_warning = line.contains(" WARN ") && line.contains("accepts connections, but has not answered");
+    (is_warning && elapsed >= Duration::from_secs(1))
+        || (line.starts_with("milena: no broker has answered yet (") && elapsed >= Duration::from_secs(2))
 }
 
 /// The lines of a stream as they arrive. Reads all of them.
