@@ -4,7 +4,7 @@ mod settings;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use milena::admin::{
     ConfigAlteration, ConfigResource, ElectionType, FeatureUpdate, NewPartitions, NewTopic, QuotaAlteration,
@@ -17,6 +17,9 @@ use milena_protocol::ApiKey;
 use milena_protocol::messages::*;
 
 use super::{LIMIT, TestResult};
+
+/// `wait_for_leaders` skips a broker that is silent for this time (metadata_67). On a busy machine, a test then needs another attempt.
+const SKIP_AFTER: Duration = Duration::from_secs(1);
 
 /// Starts three brokers with the topic `t`, whose partition is on the brokers 1 and 2.
 async fn start() -> Result<(EmbeddedCluster, Admin), Box<dyn std::error::Error>> {
@@ -159,20 +162,26 @@ async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
 
 #[tokio::test]
 async fn admin_12_creation_waits_for_a_late_broker() -> TestResult {
-    let (cluster, admin) = start().await?;
-    let responses = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&responses);
-    let late = InterceptAction::change::<MetadataRequest>(move |response| {
-        if let [topic] = &mut response.topics[..]
-            && counter.fetch_add(1, Ordering::SeqCst) < 2
-        {
-            topic.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+    for _ in 0..5 {
+        let (cluster, admin) = start().await?;
+        let responses = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&responses);
+        let late = InterceptAction::change::<MetadataRequest>(move |response| {
+            if let [topic] = &mut response.topics[..]
+                && counter.fetch_add(1, Ordering::SeqCst) < 2
+            {
+                topic.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            }
+        });
+        let _guard = cluster.intercept(Intercept::on(ApiKey::Metadata).broker(3), late)?;
+        let started_at = Instant::now();
+        admin.create_topic(NewTopic::new("u")).wait_for_leaders().await?;
+        if responses.load(Ordering::SeqCst) > 2 {
+            return Ok(());
         }
-    });
-    let _guard = cluster.intercept(Intercept::on(ApiKey::Metadata).broker(3), late)?;
-    admin.create_topic(NewTopic::new("u")).wait_for_leaders().await?;
-    assert!(responses.load(Ordering::SeqCst) > 2);
-    Ok(())
+        assert!(started_at.elapsed() >= SKIP_AFTER, "the call has not waited for broker 3");
+    }
+    panic!("broker 3 is always skipped");
 }
 
 #[tokio::test]
@@ -306,19 +315,25 @@ async fn admin_36_dead_broker_hides_no_other_result() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wait_for_leaders_outlasts_a_former_topic() -> TestResult {
-    let (cluster, admin) = start().await?;
-    let stale_responses = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&stale_responses);
-    let lag = InterceptAction::change::<MetadataRequest>(move |response| {
-        let topics = response.topics.iter_mut().filter(|topic| topic.name.as_deref() == Some("new"));
-        for topic in topics.filter(|topic| topic.error_code.is_ok()) {
-            if count.fetch_add(1, Ordering::Relaxed) < 2 {
-                topic.topic_id = Uuid([7; 16]);
+    for _ in 0..5 {
+        let (cluster, admin) = start().await?;
+        let stale_responses = Arc::new(AtomicUsize::new(0));
+        let count = Arc::clone(&stale_responses);
+        let lag = InterceptAction::change::<MetadataRequest>(move |response| {
+            let topics = response.topics.iter_mut().filter(|topic| topic.name.as_deref() == Some("new"));
+            for topic in topics.filter(|topic| topic.error_code.is_ok()) {
+                if count.fetch_add(1, Ordering::Relaxed) < 2 {
+                    topic.topic_id = Uuid([7; 16]);
+                }
             }
+        });
+        let _guard = cluster.intercept(Intercept::on(ApiKey::Metadata).broker(3), lag)?;
+        let started_at = Instant::now();
+        admin.create_topic(NewTopic::new("new")).wait_for_leaders().await?;
+        if stale_responses.load(Ordering::Relaxed) > 2 {
+            return Ok(());
         }
-    });
-    let _guard = cluster.intercept(Intercept::on(ApiKey::Metadata).broker(3), lag)?;
-    admin.create_topic(NewTopic::new("new")).wait_for_leaders().await?;
-    assert!(stale_responses.load(Ordering::Relaxed) > 2);
-    Ok(())
+        assert!(started_at.elapsed() >= SKIP_AFTER, "the call has not waited for broker 3");
+    }
+    panic!("broker 3 is always skipped");
 }
