@@ -1,6 +1,7 @@
 //! `milena mirror`, from the data directory of the test to `./copy`.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use milena::{Admin, Producer, Record, TopicPartition};
 use milena_broker::protocol::{ApiKey, ErrorCode};
@@ -78,6 +79,7 @@ fn records_after_the_checkpoint_are_not_copied_twice() {
 #[tokio::test(flavor = "multi_thread")]
 async fn command_05_unreplicated_records_are_not_copied_twice() -> anyhow::Result<()> {
     let target = EmbeddedCluster::builder().set("replica.lag.time.max.ms", "600000");
+    let target = target.session_timeout(Duration::from_secs(600));
     let target = target.set("log.retention.ms", "-1").start().await?;
     target.create_topic("t", 1, 3).await?;
     let (sandbox, mirror) = (Sandbox::new(), format!("mirror -v -t t --to {}", target.bootstrap()));
