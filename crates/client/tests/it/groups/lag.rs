@@ -122,7 +122,7 @@ async fn group_that_changes_its_type_is_described() -> TestResult {
 
 #[tokio::test]
 async fn group_of_two_coordinators_is_listed_once() -> TestResult {
-    let cluster = EmbeddedCluster::builder().brokers(2).memory().start().await?;
+    let cluster = EmbeddedCluster::builder().brokers(2).memory().session_timeout(LIMIT).start().await?;
     let add_group = InterceptAction::change::<ListGroupsRequest>(|response| {
         response.groups.push(ListedGroup { group_id: "moving".to_owned(), ..Default::default() });
     });
