@@ -103,6 +103,8 @@ pub(super) struct PartitionProgress {
     pub(super) unconfirmed: Option<FetchPosition>,
     /// Whether the records before the start count as handled.
     pub(super) is_start_handled: bool,
+    /// The first record that the application had received, but not stored, before a seek. It may still be in work.
+    first_unstored: Option<FetchPosition>,
     /// The topic that the positions belong to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
     /// The topic of the last polled records. It lags behind `topic_id` when the topic was created again.
@@ -198,6 +200,7 @@ impl PartitionProgress {
             committed: position,
             unconfirmed: None,
             is_start_handled: true,
+            first_unstored: None,
             topic_id,
             polled_topic_id: Uuid::ZERO,
             high_watermark: None,
@@ -250,16 +253,22 @@ impl PartitionProgress {
         let stored = before.committable().filter(|_| before.is_of_topic(self.topic_id));
         self.handled = stored.map(|stored| self.position.map_or(stored, |start| earlier(stored, start)));
         self.is_start_handled = false;
+        self.first_unstored = stored.and_then(|stored| {
+            let has_unstored = before.position.is_some_and(|position| stored.offset < position.offset);
+            has_unstored.then_some(stored).or(before.first_unstored)
+        });
         if stored.is_some() && self.topic_id.is_zero() {
             self.topic_id = before.topic_id;
         }
     }
 
     /// Moves the position without passing records. It counts as handled if all records before it were. After a move
-    /// back, no record past it counts as handled.
+    /// back, no record past it counts as handled. A reset after a seek back must not pass the records that were not stored.
     pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
         let is_new_log = !self.is_of_topic(topic_id);
         let before = self.position.replace(position).map(|before| before.offset);
+        self.first_unstored
+            .take_if(|first| is_new_log || self.handled.is_some_and(|handled| first.offset < handled.offset));
         let is_past = |follower: &FetchPosition| {
             follower.offset > position.offset && before.is_none_or(|before| before > position.offset)
         };
@@ -273,6 +282,9 @@ impl PartitionProgress {
             } else if is_level || follower.as_ref().is_some_and(is_past) {
                 *follower = Some(position);
             }
+        }
+        if let Some(first) = self.first_unstored {
+            self.handled = self.handled.map(|handled| earlier(handled, first));
         }
         self.unconfirmed.take_if(|commit| is_new_log || is_past(commit));
         if !topic_id.is_zero() {

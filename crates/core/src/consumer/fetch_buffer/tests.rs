@@ -301,6 +301,30 @@ fn consumer_82_record_from_before_a_truncation_is_not_stored() {
     assert_eq!(buffer.handled()[0].1.offset, 0);
 }
 
+/// Offset 0 is stored, and offset 1 is in work. The seeks go to a deleted offset, and auto.offset.reset moves the position to the end.
+#[test]
+fn consumer_82_reset_after_a_seek_passes_no_unstored_record() {
+    for seeks in 1..=2 {
+        let (buffer, [id, _]) = buffer();
+        buffer.require_store();
+        let origins = [0, 1].map(|offset| {
+            buffer.push(id, 1, fetched(0, offset));
+            let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
+                panic!()
+            };
+            polled.record_origin()
+        });
+        buffer.store(&partition(0), FetchPosition::new(1), origins[0]);
+        assert!((0..seeks).all(|_| buffer.seek(&partition(0), StartAt::Offset(0))));
+        let id = buffer.take_changes()[0].1.expect("assigned").id;
+        buffer.set_position(id, &partition(0), FetchPosition::new(9), Uuid::ZERO);
+        assert_eq!(buffer.handled()[0].1.offset, 1);
+        buffer.store(&partition(0), FetchPosition::new(2), origins[1]);
+        buffer.set_position(id, &partition(0), FetchPosition::new(10), Uuid::ZERO);
+        assert_eq!(buffer.handled()[0].1.offset, 2);
+    }
+}
+
 #[test]
 fn buffer_counts_its_partitions_and_queued_records() {
     let (buffer, [id, _]) = buffer();
