@@ -4,7 +4,7 @@
 //! - Without unclean elections, no leader lacks a record that the disk of another replica has.
 //! - Retention removes only records that are due.
 
-use crate::history::{ArchivedLog, ClusterHistory, History, Removal, ThinCommit};
+use crate::history::{ArchivedLog, ClusterHistory, History, Removal, ThinCommit, records_of};
 use crate::sim::client_clock_ms;
 
 pub(super) fn check(history: &History) -> Vec<String> {
@@ -68,8 +68,13 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
         }
         let (now_ms, mut newer_bytes) = (client_clock_ms(at + cluster.clock_skew_max), remaining_bytes);
         for batch in log.batches.iter().rev().filter(|batch| range.contains(&batch.header().base_offset)) {
-            let (offset, age_ms) =
-                (batch.header().base_offset, now_ms.saturating_sub(batch.header().max_timestamp));
+            // Compaction may have removed the newest record of the batch.
+            let kept = records_of(batch).filter(|record| !log.may_be_compacted(record.offset, at));
+            let newest = kept.map(|record| record.timestamp).max().filter(|_| log.compactable.is_some());
+            let (offset, age_ms) = (
+                batch.header().base_offset,
+                now_ms.saturating_sub(newest.unwrap_or(batch.header().max_timestamp)),
+            );
             let is_due = retention_ms.is_some_and(|limit| age_ms > limit)
                 || retention_bytes.is_some_and(|limit| newer_bytes >= limit)
                 || (offset..batch.header().next_offset()).all(|offset| log.may_be_compacted(offset, at));
