@@ -234,8 +234,9 @@ impl ProducerConfig {
             tracing::info!("idempotence is disabled, because it needs acks=all and retries greater than 0");
             self.idempotence = false;
         }
-        self.client.awaits_removed_brokers =
-            self.retries == 0 || !(self.idempotence || self.take_back_duplicates);
+        // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
+        let avoids_duplicates = self.acks == Acks::All && !self.idempotence && !self.take_back_duplicates;
+        self.client.awaits_removed_brokers = self.retries == 0 || avoids_duplicates;
         if !is_set("delivery.timeout.ms") && self.delivery_timeout == Self::default().delivery_timeout {
             let needed = self.linger.saturating_add(self.client.request_timeout);
             self.delivery_timeout = self.delivery_timeout.max(needed);

@@ -105,7 +105,9 @@ fn connections_18_throttle_time_ends_with_the_connection() {
 
 #[test]
 fn connections_17_record_without_a_safe_retry_waits() {
-    for (key, value) in [("retries", "0"), ("enable.idempotence", "false"), ("acks", "1")] {
+    for (key, value, waits) in
+        [("retries", "0", true), ("enable.idempotence", "false", true), ("acks", "1", false)]
+    {
         let mut config = config();
         config.set(key, value).expect("a valid setting");
         config.adapt_defaults(|set| set == key);
@@ -117,7 +119,10 @@ fn connections_17_record_without_a_safe_retry_waits() {
         test.shared.metadata().request_update(RefreshReason::Requested);
         test.harness.advance(secs(2));
         assert!(test.shared.metadata().view().cluster.node(2).is_none());
-        test.outcome(delivery).expect("the removed broker responds");
+        assert_eq!(test.harness.peer.connections_of(2).is_empty(), !waits, "{key}");
+        if waits {
+            test.outcome(delivery).expect("the removed broker responds");
+        }
     }
 }
 
