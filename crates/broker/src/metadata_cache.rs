@@ -3,11 +3,11 @@
 //! Readers get the current [`MetadataSnapshot`], which never changes. An update creates a new one and replaces it (Kafka:
 //! `ZkMetadataCache`). So a lookup takes no lock, and each response has one consistent state of the cluster.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use foldhash::{HashMap, HashMapExt};
-use milena_collections::SortedMap;
 use milena_protocol::Uuid;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -90,9 +90,9 @@ pub struct MetadataSnapshot {
     pub(super) cluster_id: Arc<str>,
     pub(super) controller_id: Option<i32>,
     pub(super) controller_epoch: i32,
-    pub(super) brokers: Arc<SortedMap<i32, Arc<BrokerInfo>>>,
+    pub(super) brokers: Arc<BTreeMap<i32, Arc<BrokerInfo>>>,
     /// The racks by broker id. Dead brokers stay, so that a failure does not look like a move to another rack.
-    pub(crate) racks: Arc<SortedMap<i32, String>>,
+    pub(crate) racks: Arc<BTreeMap<i32, String>>,
     pub(super) topics: HashMap<Arc<str>, Arc<TopicMetadata>>,
     /// The names of all `topics`, by id.
     pub(super) names: HashMap<Uuid, Arc<str>>,
@@ -292,7 +292,7 @@ impl MetadataSnapshot {
         next.controller_id = Some(update.controller_id);
         next.controller_epoch = update.controller_epoch;
         let brokers = update.live_brokers.iter().map(|broker| (broker.id, Arc::new(broker.clone())));
-        next.brokers = Arc::new(brokers.collect::<SortedMap<_, _>>());
+        next.brokers = Arc::new(brokers.collect::<BTreeMap<_, _>>());
         let racks = update.live_brokers.iter().filter_map(|broker| Some((broker.id, broker.rack.clone()?)));
         Arc::make_mut(&mut next.racks).extend(racks);
         for topic in &update.topics {
@@ -314,7 +314,7 @@ impl MetadataSnapshot {
             }
             None => Vec::new(),
         };
-        let mut partitions: SortedMap<i32, PartitionMetadata> =
+        let mut partitions: BTreeMap<i32, PartitionMetadata> =
             kept.into_iter().map(|partition| (partition.partition, partition)).collect();
         for partition in &update.partitions {
             if partition.leader == LEADER_DURING_DELETE {

@@ -1,5 +1,6 @@
 //! The checkpoint files of a log directory, in Kafka's formats. After a crash, a file has either its old or its new content.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
@@ -10,7 +11,6 @@ use milena_settings::properties;
 use crate::TopicPartition;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{FileSystem, read_file, write_file_atomically};
-use milena_collections::SortedMap;
 
 /// Recovery points: all records before them are on disk.
 pub const RECOVERY_POINT_FILE: &str = "recovery-point-offset-checkpoint";
@@ -39,7 +39,7 @@ const MAX_FILE_BYTES: usize = 256 * 1024 * 1024;
 pub fn write_offsets(
     fs: &dyn FileSystem,
     path: &Path,
-    offsets: &SortedMap<TopicPartition, i64>,
+    offsets: &BTreeMap<TopicPartition, i64>,
 ) -> Result<()> {
     let mut text = format!("0\n{}\n", offsets.len());
     for (TopicPartition { topic, partition }, offset) in offsets {
@@ -52,8 +52,8 @@ pub fn write_offsets(
 ///
 /// # Errors
 /// If the file is corrupt or the file system fails.
-pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<SortedMap<TopicPartition, i64>> {
-    let mut offsets = SortedMap::new();
+pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<BTreeMap<TopicPartition, i64>> {
+    let mut offsets = BTreeMap::new();
     for line in read_checkpoint(fs, path)? {
         let mut words = line.split_whitespace();
         let topic = words.next().map(str::to_owned);
@@ -109,7 +109,7 @@ pub(crate) fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<Option<Strin
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct CleanShutdown {
     pub(crate) broker_epoch: Option<i64>,
-    pub(crate) logs: SortedMap<TopicPartition, ClosedLog>,
+    pub(crate) logs: BTreeMap<TopicPartition, ClosedLog>,
 }
 
 /// What a log contained at a clean shutdown.
@@ -214,7 +214,7 @@ impl MetaProperties {
 /// If the file is corrupt or the file system fails.
 pub fn read_partition_metadata(fs: &dyn FileSystem, path: &Path) -> Result<Option<Uuid>> {
     let Some(text) = read_text(fs, path)? else { return Ok(None) };
-    let properties: SortedMap<_, _> = text.lines().filter_map(|line| line.split_once(": ")).collect();
+    let properties: BTreeMap<_, _> = text.lines().filter_map(|line| line.split_once(": ")).collect();
     if properties.get("version").map(|version| version.trim()) != Some("0") {
         return Err(StorageError::corrupt(path, "unsupported version: expected 0"));
     }

@@ -4,6 +4,7 @@ mod changes;
 mod shutdown;
 mod topic_ids;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,7 +23,6 @@ use crate::fs::{FileLock, OpenMode, SharedFileSystem};
 use crate::log::{CheckpointedOffsets, Cleanable, Log, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX};
-use milena_collections::{SortedMap, SortedSet};
 
 pub use self::changes::NewLog;
 
@@ -82,7 +82,7 @@ const PROBE_FILE: &str = ".probe";
 /// Size of the probe: small, but more than the last free bytes of a full disk.
 const PROBE_BYTES: usize = 64 * 1024;
 
-type Logs = SortedMap<TopicPartition, Arc<LogHandle>>;
+type Logs = BTreeMap<TopicPartition, Arc<LogHandle>>;
 
 /// The logs of one directory. Nothing else may write to it.
 ///
@@ -104,7 +104,7 @@ pub struct LogManager {
     /// Locked while checkpoints are written, so that an older one never replaces a newer one.
     checkpoint_lock: Mutex<()>,
     /// Deleted logs that may still be in the checkpoint files. Their entries must not be used for a new log with the same name.
-    deleted_logs: Mutex<SortedSet<TopicPartition>>,
+    deleted_logs: Mutex<BTreeSet<TopicPartition>>,
     /// Locked while logs are deleted, and while all logs are recovered.
     deletion_lock: Mutex<()>,
     /// Locked while a log is compacted: one at a time.
@@ -205,7 +205,7 @@ impl LogManager {
         manager.clean_shutdown_epoch = clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
         let logs = manager.open_logs(
             clean_shutdown.as_ref(),
-            &SortedMap::new(),
+            &BTreeMap::new(),
             &manager.topic_ids.lock(),
             config_of,
             now_ms,
@@ -217,7 +217,7 @@ impl LogManager {
     }
 
     /// Checkpoint entries without a log: the broker crashed before it removed them.
-    fn stale_checkpoint_entries(&self, logs: &Logs) -> SortedSet<TopicPartition> {
+    fn stale_checkpoint_entries(&self, logs: &Logs) -> BTreeSet<TopicPartition> {
         let files = [RECOVERY_POINT_FILE, LOG_START_OFFSET_FILE, CLEANER_OFFSET_FILE];
         let in_checkpoints = files.iter().flat_map(|file| self.read_checkpoint(file).into_keys());
         in_checkpoints.filter(|name| !logs.contains_key(name)).collect()
@@ -227,7 +227,7 @@ impl LogManager {
     fn open_logs(
         &self,
         clean_shutdown: Option<&CleanShutdown>,
-        known: &SortedMap<TopicPartition, CheckpointedOffsets>,
+        known: &BTreeMap<TopicPartition, CheckpointedOffsets>,
         topic_ids: &TopicIdJournal,
         config_of: impl Fn(&str) -> LogConfig + Sync,
         now_ms: i64,
@@ -237,7 +237,7 @@ impl LogManager {
         let clean_offsets = self.read_checkpoint(CLEANER_OFFSET_FILE);
         let high_watermarks = self.read_high_watermarks();
         let open = |topic_partition: TopicPartition| {
-            let written = |offsets: &SortedMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
+            let written = |offsets: &BTreeMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
             let mut offsets = CheckpointedOffsets {
                 recovery_point: written(&recovery_points),
                 log_start_offset: written(&start_offsets),
@@ -303,7 +303,7 @@ impl LogManager {
         let topic_ids = self.topic_ids.lock();
         let _checkpoint_lock = self.checkpoint_lock.lock();
         // The checkpoint may be from before a truncation, because it could not be written since. Use the offsets from memory.
-        let mut known = SortedMap::new();
+        let mut known = BTreeMap::new();
         for handle in self.logs() {
             let _files = handle.change_files();
             let mut log = handle.log().lock();
@@ -406,7 +406,7 @@ impl LogManager {
     pub fn checkpoint_recovery_points(&self) -> Result<()> {
         let _checkpoint_lock = self.checkpoint_lock.lock();
         let recovery_point = |handle: &Arc<LogHandle>| handle.log().lock().recovery_point();
-        let recovery_points: SortedMap<_, _> = self
+        let recovery_points: BTreeMap<_, _> = self
             .logs()
             .iter()
             .map(|handle| (handle.topic_partition().clone(), recovery_point(handle)))
@@ -417,7 +417,7 @@ impl LogManager {
     }
 
     fn write_log_start_offsets(&self) -> Result<()> {
-        let mut start_offsets = SortedMap::new();
+        let mut start_offsets = BTreeMap::new();
         for handle in self.logs() {
             // Like Kafka, omit a start offset that equals the base offset of the first segment.
             if let Some(start) = handle.reader().log_start_within_segment() {
@@ -440,7 +440,7 @@ impl LogManager {
         high_watermark: impl Fn(&TopicPartition) -> Option<i64>,
     ) -> Result<usize> {
         let _compaction_lock = self.compaction_lock.lock();
-        let mut skipped = SortedSet::new();
+        let mut skipped = BTreeSet::new();
         let mut passes = 0;
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
@@ -472,7 +472,7 @@ impl LogManager {
         &self,
         now_ms: i64,
         high_watermark: impl Fn(&TopicPartition) -> Option<i64>,
-        skipped: &SortedSet<TopicPartition>,
+        skipped: &BTreeSet<TopicPartition>,
     ) -> Option<(Arc<LogHandle>, Cleanable)> {
         let logs = self.logs().into_iter().filter(|handle| !skipped.contains(handle.topic_partition()));
         let cleanable = logs.filter_map(|handle| {
@@ -501,7 +501,7 @@ impl LogManager {
 
     fn write_clean_offsets(&self) -> Result<()> {
         let _checkpoint_lock = self.checkpoint_lock.lock();
-        let mut offsets = SortedMap::new();
+        let mut offsets = BTreeMap::new();
         for handle in self.logs() {
             let log = handle.log().lock();
             if log.config().cleanup_policy.compact {
@@ -515,13 +515,13 @@ impl LogManager {
     ///
     /// # Errors
     /// Storage errors.
-    pub fn checkpoint_high_watermarks(&self, high_watermarks: &SortedMap<TopicPartition, i64>) -> Result<()> {
+    pub fn checkpoint_high_watermarks(&self, high_watermarks: &BTreeMap<TopicPartition, i64>) -> Result<()> {
         write_offsets(&*self.fs, &self.dir.join(HIGH_WATERMARK_FILE), high_watermarks)
     }
 
     /// The high watermarks from `replication-offset-checkpoint`. Empty if the file is missing or corrupt.
     #[must_use]
-    pub fn read_high_watermarks(&self) -> SortedMap<TopicPartition, i64> {
+    pub fn read_high_watermarks(&self) -> BTreeMap<TopicPartition, i64> {
         self.read_checkpoint(HIGH_WATERMARK_FILE)
     }
 
@@ -535,10 +535,10 @@ impl LogManager {
     }
 
     /// A corrupt checkpoint loses no data: recovery takes longer, and a few deleted records may reappear.
-    fn read_checkpoint(&self, name: &str) -> SortedMap<TopicPartition, i64> {
+    fn read_checkpoint(&self, name: &str) -> BTreeMap<TopicPartition, i64> {
         read_offsets(&*self.fs, &self.dir.join(name)).unwrap_or_else(|error| {
             tracing::warn!(%error, "ignoring the checkpoint: the logs are recovered from their start");
-            SortedMap::new()
+            BTreeMap::new()
         })
     }
 

@@ -4,13 +4,12 @@
 
 mod snapshot;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use milena_protocol::records::{BatchHeader, EndTransactionMarker, NO_PRODUCER_EPOCH, NO_SEQUENCE};
 
 use crate::error::{Result, StorageError};
 use crate::transaction_index::AbortedTxn;
-use milena_collections::{SortedMap, SortedSet};
 
 pub(crate) use self::snapshot::{SNAPSHOT_SUFFIX, read_snapshot, stage_snapshot, write_snapshot};
 
@@ -118,11 +117,11 @@ pub(crate) struct CompletedTxn {
 /// The state of all producers of a log.
 #[derive(Debug, Default)]
 pub struct ProducerStateManager {
-    producers: SortedMap<i64, ProducerStateEntry>,
+    producers: BTreeMap<i64, ProducerStateEntry>,
     /// The first offsets of all open transactions.
-    pub(crate) open_transactions: SortedSet<i64>,
+    pub(crate) open_transactions: BTreeSet<i64>,
     /// The lowest sequence number that an unknown producer has sent, by producer id and epoch (Kafka: `VerificationStateEntry`).
-    first_sequences: SortedMap<(i64, i16), i32>,
+    first_sequences: BTreeMap<(i64, i16), i32>,
     /// The offset of the latest marker whose producer has expired.
     pub(crate) last_forgotten_marker: Option<i64>,
 }

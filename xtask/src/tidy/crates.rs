@@ -12,13 +12,12 @@ use serde::Deserialize;
 const LAYERS: [(&str, &[&str]); 16] = [
     ("milena-protocol", &[]),
     ("milena-metrics", &[]),
-    ("milena-collections", &[]),
     ("milena-settings", &[]),
     ("milena-security", &["milena-settings"]),
     ("milena-server-security", &["milena-protocol", "milena-security"]),
-    ("milena-core", &["milena-collections", "milena-metrics", "milena-protocol", "milena-settings"]),
+    ("milena-core", &["milena-metrics", "milena-protocol", "milena-settings"]),
     ("milena", &["milena-core", "milena-metrics", "milena-protocol", "milena-security", "milena-settings"]),
-    ("milena-storage", &["milena-collections", "milena-protocol", "milena-settings"]),
+    ("milena-storage", &["milena-protocol", "milena-settings"]),
     (
         "milena-broker",
         &[
@@ -26,7 +25,6 @@ const LAYERS: [(&str, &[&str]); 16] = [
             "milena-protocol",
             "milena-security",
             "milena-server-security",
-            "milena-collections",
             "milena-settings",
             "milena-storage",
         ],
@@ -282,7 +280,7 @@ mod tests {
             ),
             &mut faults,
         );
-        let wanted = "milena-core depends on milena-storage, but only [\"milena-collections\", \"milena-metrics\", \"milena-protocol\", \"milena-settings\"] are allowed";
+        let wanted = "milena-core depends on milena-storage, but only [\"milena-metrics\", \"milena-protocol\", \"milena-settings\"] are allowed";
         assert_eq!(faults, [wanted]);
     }
 }

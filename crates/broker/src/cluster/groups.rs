@@ -1,8 +1,8 @@
 //! Reads the groups from their coordinators, so that a test needs no admin client.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::ConsumerProtocolAssignment;
 use serde::{Deserialize, Serialize};
@@ -76,9 +76,9 @@ impl EmbeddedCluster {
         let list = || -> BoxFuture<'_, _> {
             Box::pin(async {
                 let count = self.partition_count(OFFSETS_TOPIC).unwrap_or(0);
-                let leaders: Option<SortedSet<i32>> =
+                let leaders: Option<BTreeSet<i32>> =
                     (0..count).map(|partition| self.leader(OFFSETS_TOPIC, partition)).collect();
-                let mut ids = SortedSet::new();
+                let mut ids = BTreeSet::new();
                 for leader in &leaders.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)? {
                     let broker =
                         self.available_broker(*leader).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
@@ -120,7 +120,7 @@ impl EmbeddedCluster {
             (status.state, status.members) = members;
         }
         let assigned = status.members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
-        let topics: SortedSet<String> = assigned.chain(committed.keys()).cloned().collect();
+        let topics: BTreeSet<String> = assigned.chain(committed.keys()).cloned().collect();
         for topic in topics {
             for partition in 0..self.partition_count(&topic).unwrap_or(0) {
                 let committed =

@@ -15,13 +15,13 @@ mod status;
 mod tests;
 mod waits;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_security::{ClientProperties, SecurityProtocol};
 use milena_storage::fs::{FileSystem, RealFileSystem};
@@ -99,8 +99,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 pub struct EmbeddedCluster {
     services: Vec<RunningService>,
     /// All running brokers.
-    brokers: Arc<Mutex<SortedMap<i32, Broker>>>,
-    members: SortedMap<i32, ClusterMember>,
+    brokers: Arc<Mutex<BTreeMap<i32, Broker>>>,
+    members: BTreeMap<i32, ClusterMember>,
     registry: Arc<ClusterRegistry>,
     network: Arc<FaultyNetwork>,
     intercepts: Arc<Intercepts>,
@@ -181,7 +181,7 @@ impl EmbeddedCluster {
         let mut cluster = Self {
             services: Vec::new(),
             brokers: Arc::default(),
-            members: SortedMap::new(),
+            members: BTreeMap::new(),
             registry: Arc::new(registry),
             secured,
             network: Arc::default(),
@@ -614,7 +614,7 @@ impl EmbeddedCluster {
 }
 
 /// Whether a broker leads a partition and has received its role.
-fn leads(brokers: &SortedMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
+fn leads(brokers: &BTreeMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
     let partition = brokers.get(&id).map(|broker| broker.context().replica_manager.partition(topic, number));
     matches!(partition, Some(Ok(partition)) if partition.check_leader(-1).is_ok())
 }

@@ -1,8 +1,8 @@
 //! [`ControlRequestHandler`]: applies the controller's requests on a broker.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -256,7 +256,7 @@ impl ControlRequestHandler {
 
     fn remove_deleted_topics(&self, state: &ClusterState) {
         let cached = self.metadata_cache.snapshot();
-        let existing: SortedSet<_> = state.topics.values().map(|topic| topic.id.0).collect();
+        let existing: BTreeSet<_> = state.topics.values().map(|topic| topic.id.0).collect();
         let gone = cached.topics().filter(|topic| !existing.contains(&topic.id.0));
         let gone: Vec<TopicUpdate> = gone
             .map(|topic| {

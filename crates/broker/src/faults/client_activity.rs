@@ -1,10 +1,10 @@
 //! [`ClientTable`]: the clients of a cluster, and how long a fault keeps their records away.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -35,7 +35,7 @@ pub struct ClientStatus {
 /// The clients by client.id and library.
 #[derive(Debug, Default)]
 pub(crate) struct ClientTable {
-    clients: Mutex<SortedMap<(String, String), Arc<ClientActivity>>>,
+    clients: Mutex<BTreeMap<(String, String), Arc<ClientActivity>>>,
     is_measuring: AtomicBool,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct ClientActivity(Mutex<Appends>);
 struct Appends {
     records: u64,
     total: Option<Silence>,
-    topics: SortedMap<String, SortedMap<i32, Silence>>,
+    topics: BTreeMap<String, BTreeMap<i32, Silence>>,
     partition_count: usize,
 }
 
@@ -117,7 +117,7 @@ impl ClientTable {
         clients.retain(|_, client| is_connected(client));
         let statuses = clients.iter().map(|((client_id, library), client)| {
             let appends = client.0.lock();
-            let partitions = appends.topics.values().flat_map(SortedMap::values);
+            let partitions = appends.topics.values().flat_map(BTreeMap::values);
             ClientStatus {
                 client_id: client_id.clone(),
                 library: library.clone(),
@@ -137,7 +137,7 @@ impl ClientTable {
                 partitions.retain(|_, silence| silence.reset(now));
                 !partitions.is_empty()
             });
-            appends.partition_count = appends.topics.values().map(SortedMap::len).sum();
+            appends.partition_count = appends.topics.values().map(BTreeMap::len).sum();
         }
     }
 }

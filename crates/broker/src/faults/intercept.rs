@@ -1,12 +1,12 @@
 //! [`Intercept`]: changes how an [`EmbeddedCluster`](crate::EmbeddedCluster) handles selected requests.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::ProduceRequest;
 use milena_protocol::{
     ApiKey, Decoder, EncodeError, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
@@ -281,7 +281,7 @@ pub(crate) enum InvalidIntercept {
 pub(crate) struct Intercepts {
     pub(crate) partitions: MockedPartitions,
     any: AtomicBool,
-    state: Mutex<(FaultId, SortedMap<FaultId, ActiveIntercept>)>,
+    state: Mutex<(FaultId, BTreeMap<FaultId, ActiveIntercept>)>,
 }
 
 #[derive(Debug)]
@@ -460,7 +460,7 @@ pub struct MockedPartition {
 
 /// A cluster without mocked partitions takes no lock.
 #[derive(Debug, Default)]
-pub(crate) struct MockedPartitions(OnceLock<Mutex<SortedMap<(String, i32), MockedPartition>>>);
+pub(crate) struct MockedPartitions(OnceLock<Mutex<BTreeMap<(String, i32), MockedPartition>>>);
 
 impl MockedPartitions {
     pub(crate) fn get(&self, topic: &str, partition: i32) -> MockedPartition {

@@ -1,8 +1,8 @@
 //! [`BrokerMachine`]: the disk and the clock of a broker, with their faults.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_storage::fs::DiskFaults;
 use parking_lot::Mutex;
 
@@ -27,7 +27,7 @@ pub(crate) enum MachineFault {
 pub(crate) struct BrokerMachine {
     pub(crate) disk: DiskFaults,
     pub(crate) clock: Clock,
-    faults: Mutex<(FaultId, SortedMap<FaultId, MachineFault>)>,
+    faults: Mutex<(FaultId, BTreeMap<FaultId, MachineFault>)>,
 }
 
 impl BrokerMachine {
@@ -61,7 +61,7 @@ impl BrokerMachine {
         self.faults.lock().1.values().map(describe).collect()
     }
 
-    fn apply(&self, faults: &SortedMap<FaultId, MachineFault>) {
+    fn apply(&self, faults: &BTreeMap<FaultId, MachineFault>) {
         let faults = || faults.values();
         self.disk.set_full(faults().any(|fault| matches!(fault, MachineFault::DiskFull)));
         self.disk.set_failing_syncs(faults().any(|fault| matches!(fault, MachineFault::FsyncFails)));

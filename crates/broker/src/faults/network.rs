@@ -1,6 +1,6 @@
 //! [`FaultyNetwork`]: the network of a cluster with its faults, between the brokers and to their clients.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,6 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -87,7 +86,7 @@ pub(super) type LinkId = u64;
 #[derive(Debug, Default)]
 struct NetworkState {
     last_fault: FaultId,
-    faults: SortedMap<FaultId, NetFault>,
+    faults: BTreeMap<FaultId, NetFault>,
     /// Wakers of connections that wait for the end of a fault.
     waiting: HashMap<(LinkId, Direction), Waker>,
     listeners: Vec<Weak<ListenerSocket>>,

@@ -2,9 +2,9 @@
 //!
 //! Each user succeeds or fails alone. A change applies on all brokers from the next login. Open connections stay open.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
@@ -37,7 +37,7 @@ async fn handle(
         .iter()
         .map(|deletion| (&deletion.name, hash_of(deletion.mechanism).map(|hash| (hash, None))));
     let upsertions = request.upsertions.iter().map(|upsertion| (&upsertion.name, to_change(upsertion)));
-    let mut changes = SortedMap::new();
+    let mut changes = BTreeMap::new();
     for (user, change) in deletions.chain(upsertions) {
         let duplicate = Err((
             ErrorCode::DUPLICATE_RESOURCE,
@@ -113,7 +113,7 @@ fn refuse_all(
     error_code: ErrorCode,
     message: Option<&str>,
 ) -> AlterUserScramCredentialsResponse {
-    let mut users: SortedSet<_> = request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
+    let mut users: BTreeSet<_> = request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
     users.extend(request.upsertions.iter().map(|upsertion| upsertion.name.clone()));
     let result = |user| AlterUserScramCredentialsResult {
         user,

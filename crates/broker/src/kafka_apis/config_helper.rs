@@ -1,8 +1,8 @@
 //! [`ConfigHelper`]: the settings of resources, with all of their sources. Kafka: `ConfigHelper`.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use milena_collections::SortedSet;
 use milena_protocol::messages::{DescribeConfigsResourceResult as Entry, DescribeConfigsSynonym};
 use milena_protocol::{ErrorCode, HostPort};
 use milena_security::acl::AclOperation;
@@ -87,7 +87,7 @@ impl<'a> ConfigHelper<'a> {
         let dynamic = [id, None]
             .into_iter()
             .flat_map(|id| self.snapshot.settings.of(&SettingResource::Broker(id)).keys());
-        let mut names: SortedSet<&str> = dynamic.map(String::as_str).collect();
+        let mut names: BTreeSet<&str> = dynamic.map(String::as_str).collect();
         if id.is_some() {
             names.extend(
                 self.of_listeners.keys().map(String::as_str).chain(self.broker.config.listed_names()),

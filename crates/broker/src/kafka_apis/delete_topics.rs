@@ -3,7 +3,8 @@
 //! Topics are identified by name, and also by id from version 6. The log directories are renamed before the response, so that a topic with
 //! the same name can be created at once. A topic that the request contains more than once is not deleted, and has one result.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use milena_protocol::messages::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
@@ -53,7 +54,7 @@ fn reject_repeated(
         Some(topic) => (Some(topic.name.to_string()), Uuid::ZERO),
         None => (name.clone(), *id),
     };
-    let mut times: SortedMap<NamedTopic, usize> = SortedMap::new();
+    let mut times: BTreeMap<NamedTopic, usize> = BTreeMap::new();
     for (requested, _) in &*wanted {
         *times.entry(identify(requested)).or_default() += 1;
     }
@@ -61,7 +62,7 @@ fn reject_repeated(
     if times.is_empty() {
         return;
     }
-    let mut rejected = SortedMap::new();
+    let mut rejected = BTreeMap::new();
     wanted.retain(|(requested, _)| {
         let topic = identify(requested);
         let is_repeated = times.contains_key(&topic);

@@ -3,7 +3,8 @@
 //! Returns the one log directory of the broker, with the size of each log in it, or KAFKA_STORAGE_ERROR after it has failed. Not supported:
 //! cordoned directories (KIP-1066). A directory in memory has no total and usable bytes.
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -21,9 +22,9 @@ const UNKNOWN_VOLUME_BYTES: i64 = -1;
 
 fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let replicas = &context.broker.replica_manager;
-    let mut topics: SortedMap<String, Vec<DescribeLogDirsPartition>> = SortedMap::new();
+    let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     let offline = replicas.is_offline();
-    let requested: Option<SortedSet<(&str, i32)>> =
+    let requested: Option<BTreeSet<(&str, i32)>> =
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
     for log in replicas.logs().logs().into_iter().filter(|_| !offline) {
         let name = log.topic_partition();

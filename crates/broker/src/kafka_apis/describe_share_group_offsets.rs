@@ -2,7 +2,8 @@
 //!
 //! All fields are supported. A partition without state has the start offset −1. The lag is −1 while a partition has no leader.
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -49,11 +50,11 @@ async fn describe(
         .submit_to_share_group(group_id, |context, id| Ok(share_state::initialized_partitions(context, id)));
     let mut initialized = response.await.receive().await?;
     initialized.retain(|name, _| rights.can_describe_topic(name));
-    let mut wanted = if group.topics.is_none() { initialized.clone() } else { SortedMap::new() };
+    let mut wanted = if group.topics.is_none() { initialized.clone() } else { BTreeMap::new() };
     for topic in group.topics.iter().flatten() {
         wanted.entry(topic.topic_name.clone()).or_default().extend(topic.partitions.iter().copied());
     }
-    let (mut topics, mut with_state) = (Vec::new(), SortedSet::new());
+    let (mut topics, mut with_state) = (Vec::new(), BTreeSet::new());
     for (topic_name, numbers) in wanted {
         let found = authorized_topic_id(context, rights, AclOperation::Describe, &topic_name);
         let (topic_id, error_code) = (found.unwrap_or_default(), found.err().unwrap_or(ErrorCode::NONE));

@@ -2,7 +2,8 @@
 //!
 //! Returns topics in the order of their names, up to a limit of partitions, with a cursor for the rest. There are no eligible leader replicas.
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_topic_partitions_response::Cursor;
 use milena_protocol::messages::{
@@ -30,7 +31,7 @@ fn handle(
 ) -> DescribeTopicPartitionsResponse {
     let snapshot = context.broker.metadata_cache.snapshot();
     let saved = context.broker.registry.cluster_state();
-    let mut names: SortedSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) =
         request.cursor.as_ref().map_or(("", 0), |at| (at.topic_name.as_str(), at.partition_index));
     if first_partition < 0 || (request.cursor.is_some() && !names.is_empty() && !names.contains(first_topic))

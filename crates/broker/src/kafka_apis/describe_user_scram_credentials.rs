@@ -1,6 +1,7 @@
 //! DescribeUserScramCredentials (key 50), version 0 (KIP-554). The response has mechanisms and iterations, and no secret.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
@@ -19,7 +20,7 @@ fn handle(
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let configs = context.broker.configs.load();
-    let mut mentions = SortedMap::<&str, usize>::new();
+    let mut mentions = BTreeMap::<&str, usize>::new();
     for user in request.users.iter().flatten() {
         *mentions.entry(&user.name).or_default() += 1;
     }

@@ -3,7 +3,8 @@
 //! Supports preferred and unclean elections, for some or all partitions. `timeout_ms` is ignored: the response is sent when the new leaders
 //! are decided and written to disk.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::elect_leaders_response::PartitionResult;
 use milena_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, ReplicaElectionResult};
@@ -48,7 +49,7 @@ async fn handle(
         Ok(responses) => responses,
         Err(error) => return refused(error.code),
     };
-    let mut topics: SortedMap<String, Vec<PartitionResult>> = SortedMap::new();
+    let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
     for ((topic, partition_id), response) in responses {
         let (error_code, error_message) = error_fields(&response);
         topics.entry(topic).or_default().push(PartitionResult { partition_id, error_code, error_message });

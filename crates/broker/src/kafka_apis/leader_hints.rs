@@ -1,8 +1,8 @@
 //! The current leaders of partitions that this broker does not lead, for produce and fetch responses (KIP-951).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::RequestContext;
@@ -15,7 +15,7 @@ const LEADER_MOVED: [ErrorCode; 2] = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCo
 pub(super) struct LeaderHints<'a> {
     context: &'a RequestContext,
     /// Endpoints of the leaders in the response so far.
-    endpoints: SortedMap<i32, LeaderEndpoint>,
+    endpoints: BTreeMap<i32, LeaderEndpoint>,
 }
 
 /// The address of a leader.
@@ -28,7 +28,7 @@ pub(super) struct LeaderEndpoint {
 
 impl<'a> LeaderHints<'a> {
     pub(super) fn new(context: &'a RequestContext) -> Self {
-        Self { context, endpoints: SortedMap::new() }
+        Self { context, endpoints: BTreeMap::new() }
     }
 
     /// The leader and the leader epoch of a partition, if `error` says that another broker is the leader. They come from this broker's
@@ -66,8 +66,8 @@ impl<'a> LeaderHints<'a> {
         results: impl IntoIterator<Item = ((Uuid, i32), T)>,
         errors: impl Fn(&T) -> [ErrorCode; N],
         build: impl Fn(i32, T, (i32, i32)) -> P,
-    ) -> SortedMap<Uuid, Vec<P>> {
-        let (mut topics, context) = (SortedMap::<_, Vec<_>>::new(), self.context);
+    ) -> BTreeMap<Uuid, Vec<P>> {
+        let (mut topics, context) = (BTreeMap::<_, Vec<_>>::new(), self.context);
         for ((id, number), result) in results {
             let leader = errors(&result)
                 .into_iter()

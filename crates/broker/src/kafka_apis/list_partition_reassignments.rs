@@ -1,6 +1,7 @@
 //! ListPartitionReassignments (key 46), version 0. Handled by the controller.
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
@@ -27,9 +28,9 @@ async fn handle(
             };
         }
     };
-    let requested: Option<SortedSet<(&str, i32)>> =
+    let requested: Option<BTreeSet<(&str, i32)>> =
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
-    let mut topics: SortedMap<String, Vec<OngoingPartitionReassignment>> = SortedMap::new();
+    let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
     for (name, partition_index, state) in moving {
         if requested.as_ref().is_none_or(|requested| requested.contains(&(&*name, partition_index))) {
             topics.entry(name).or_default().push(OngoingPartitionReassignment {

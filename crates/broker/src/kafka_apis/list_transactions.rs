@@ -2,7 +2,8 @@
 //!
 //! All filters are supported. Lists the transactional ids that this broker coordinates and that the client may describe.
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use milena_security::acl::AclOperation;
@@ -40,8 +41,8 @@ async fn list(
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
     let pattern =
         pattern.map(compile_pattern).transpose().map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
-    let states = SortedSet::from_iter(request.state_filters);
-    let producer_ids = SortedSet::from_iter(request.producer_id_filters);
+    let states = BTreeSet::from_iter(request.state_filters);
+    let producer_ids = BTreeSet::from_iter(request.producer_id_filters);
     let now_ms = context.broker.clock.now_ms();
     let is_known = |name: &str| {
         UNUSED_STATES.contains(&name) || TransactionStatus::ALL.map(TransactionStatus::name).contains(&name)

@@ -7,9 +7,9 @@
 //! - The data comes from the metadata cache. The endpoints are those of the listener that the request arrived on.
 //! - Never used: the top-level error code of version 13.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
@@ -34,7 +34,7 @@ async fn handle(context: &RequestContext, request: MetadataRequest, rights: Righ
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {
         Some(topics) if create => auto_create(context, topics, &rights).await,
-        _ => SortedMap::new(),
+        _ => BTreeMap::new(),
     };
     let snapshot = context.broker.metadata_cache.snapshot();
     let view = MetadataQuery {
@@ -59,8 +59,8 @@ async fn auto_create(
     context: &RequestContext,
     topics: &[MetadataRequestTopic],
     rights: &Rights,
-) -> SortedMap<String, ErrorCode> {
-    let missing: SortedSet<&str> = {
+) -> BTreeMap<String, ErrorCode> {
+    let missing: BTreeSet<&str> = {
         let snapshot = context.broker.metadata_cache.load();
         let names = topics.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|t| t.name.as_deref());
         // Skip other internal topics: clients may not use them, so do not let the request wait for their creation.
@@ -73,7 +73,7 @@ async fn auto_create(
         };
         names.filter(creatable).take(MAX_AUTO_CREATED).collect()
     };
-    let (mut names, mut refused) = (Vec::new(), SortedMap::new());
+    let (mut names, mut refused) = (Vec::new(), BTreeMap::new());
     for name in missing {
         if let Err(denied) = rights.authorize_creation(name) {
             refused.insert(name.to_owned(), denied.code());
@@ -138,7 +138,7 @@ impl MetadataQuery<'_> {
         match &self.request.topics {
             // In version 0, the empty list means all topics: there is no null.
             Some(topics) if self.version > 0 || !topics.is_empty() => {
-                let mut seen = SortedSet::new();
+                let mut seen = BTreeSet::new();
                 let first = |topic: &&MetadataRequestTopic| seen.insert((topic.topic_id, topic.name.clone()));
                 topics.iter().filter(first).map(|topic| self.topic(topic)).collect()
             }

@@ -91,12 +91,12 @@ mod update_features;
 mod update_metadata;
 mod write_txn_markers;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::{
     ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Frame, Message, RequestHead, Response, Uuid,
     decode_request_head, encode_response,
@@ -384,7 +384,7 @@ impl RequestContext {
 
     /// Adds the request to the metrics.
     fn count(&self, response: &dyn Response) {
-        let (time, mut errors) = (self.received_at.elapsed(), SortedMap::new());
+        let (time, mut errors) = (self.received_at.elapsed(), BTreeMap::new());
         response.for_each_error_code(&mut |code| *errors.entry(code).or_default() += 1);
         self.broker.counters.requests.record(self.api, self.version(), time, &errors);
     }
@@ -482,7 +482,7 @@ fn each<T, U>(asked: &[T], respond: impl Fn(&T) -> U) -> Vec<U> {
 /// Removes duplicates from the parts of a request. Otherwise a short request that repeats a name could get a response a thousand times its
 /// size.
 fn distinct<T, K: Ord>(asked: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     asked.into_iter().filter(move |asked| seen.insert(key(asked)))
 }
 
@@ -503,8 +503,8 @@ fn repeated_topic(name: &str) -> ControllerError {
 }
 
 /// Returns the keys that occur more than once.
-fn repeated<K: Ord + Copy>(keys: impl Iterator<Item = K>) -> SortedSet<K> {
-    let mut seen = SortedSet::new();
+fn repeated<K: Ord + Copy>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
+    let mut seen = BTreeSet::new();
     keys.filter(|key| !seen.insert(*key)).collect()
 }
 

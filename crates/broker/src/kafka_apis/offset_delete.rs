@@ -2,7 +2,8 @@
 //!
 //! All fields are supported.
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -28,7 +29,7 @@ async fn handle(
         .map(|topic| (topic.name, topic.partitions.into_iter().map(|asked| asked.partition_index).collect()))
         .collect();
     let is_denied = |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
-    let denied: SortedSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
+    let denied: BTreeSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
     let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
     let response = context.broker.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {

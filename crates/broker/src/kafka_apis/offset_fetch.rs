@@ -3,7 +3,8 @@
 //! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
 //! With `require_stable`, a partition with an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestTopic, OffsetFetchRequestTopics};
 use milena_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -181,7 +182,7 @@ fn committed(
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(snapshot, rights, version, offsets));
     // By topic, because a copy of a long name for each partition could take gigabytes.
-    let mut answered = SortedMap::<_, SortedSet<i32>>::new();
+    let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
         let answered = answered.entry(requested.topic.clone().ok()).or_default();
         let id = (version >= TOPIC_ID_VERSION).then_some(requested.topic_id);
@@ -286,9 +287,9 @@ mod tests {
         let (deleted, successor) = (Uuid([1; 16]), Uuid([2; 16]));
         let offset = OffsetCommitValue { offset: 25, topic_id: successor, ..Default::default() };
         let mut offsets = FetchedOffsets {
-            committed: SortedMap::new(),
-            topic_ids: SortedMap::new(),
-            unstable: SortedSet::new(),
+            committed: BTreeMap::new(),
+            topic_ids: BTreeMap::new(),
+            unstable: BTreeSet::new(),
         };
         assert_eq!(offset_of(&offsets, "t", Some(deleted), 0).error_code, ErrorCode::UNKNOWN_TOPIC_ID);
         offsets.topic_ids.insert("t".to_owned(), successor);

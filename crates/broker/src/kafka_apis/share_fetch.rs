@@ -3,9 +3,9 @@
 //! The acknowledgements are saved first. Then the fetch waits until it can lock records, or `max_wait_ms` is over, or the next request
 //! of the session arrives. `batch_size` is ignored: the broker tracks ranges of any size.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::share_fetch_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareFetchableTopicResponse,
 };
@@ -123,7 +123,7 @@ async fn respond(
         max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_MAX_BYTES).min(burst),
         reservation: None,
     };
-    let mut fetch = WaitingShareFetch { context: &context, begun: &begun, reader, results: SortedMap::new() };
+    let mut fetch = WaitingShareFetch { context: &context, begun: &begun, reader, results: BTreeMap::new() };
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
     let wants_records = request.max_records > 0 && request.max_bytes > 0;
     if throttle_time_ms == 0 && wants_records && request.share_session_epoch != FINAL_EPOCH {
@@ -168,7 +168,7 @@ struct WaitingShareFetch<'a> {
     begun: &'a ShareSessionRequest,
     reader: ShareReader<'a>,
     /// The partitions with records or an error.
-    results: SortedMap<TopicIdPartition, PartitionData>,
+    results: BTreeMap<TopicIdPartition, PartitionData>,
 }
 
 impl WaitingShareFetch<'_> {

@@ -1,8 +1,8 @@
 //! What the requests of share groups have in common.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 use tokio::sync::OwnedSemaphorePermit;
@@ -62,7 +62,7 @@ pub(super) struct ShareSessionRequest {
     pub(super) settings: ShareGroupSettings,
     epoch: i32,
     rights: Rights,
-    acknowledged: SortedMap<TopicIdPartition, Result<PendingSave, ErrorCode>>,
+    acknowledged: BTreeMap<TopicIdPartition, Result<PendingSave, ErrorCode>>,
 }
 
 impl ShareSessionRequest {
@@ -93,7 +93,7 @@ impl ShareSessionRequest {
             session,
             epoch,
             rights,
-            acknowledged: SortedMap::new(),
+            acknowledged: BTreeMap::new(),
         })
     }
 
@@ -117,7 +117,7 @@ impl ShareSessionRequest {
         may_renew: bool,
     ) {
         // A partition that is listed twice still gets one result.
-        let mut merged = SortedMap::<_, Vec<B>>::new();
+        let mut merged = BTreeMap::<_, Vec<B>>::new();
         partitions.for_each(|(key, batches)| merged.entry(key).or_default().push(batches));
         for (key, batches) in merged {
             let applied = self.find_log(context, key).and_then(|_| {

@@ -2,7 +2,8 @@
 //!
 //! Coordinators send it, and admin clients that abort a hanging transaction. The response waits for the in-sync replicas.
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
@@ -46,7 +47,7 @@ async fn handle(
             },
             bumps_epoch: requested.transaction_version >= 2,
         };
-        let mut partitions = SortedSet::new();
+        let mut partitions = BTreeSet::new();
         for topic in &requested.topics {
             partitions
                 .extend(topic.partition_indexes.iter().filter_map(|number| existing(&topic.name, *number)));

@@ -1,8 +1,8 @@
 //! [`ClientInstances`]: the clients that push metrics (KIP-714), and when each may send again. Kafka: `ClientMetricsManager`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::PushTelemetryRequest;
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
@@ -15,7 +15,7 @@ const INSTANCES_MAX: usize = 16_384;
 
 #[derive(Debug, Default)]
 pub(crate) struct ClientInstances {
-    instances: SortedMap<Uuid, ClientInstance>,
+    instances: BTreeMap<Uuid, ClientInstance>,
     unknown_subscriptions: u64,
 }
 

@@ -4,11 +4,11 @@
 
 mod client_instances;
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
 use foldhash::HashMap;
-use milena_collections::SortedMap;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 use parking_lot::Mutex;
@@ -82,12 +82,12 @@ const BUCKETS_MS: [f64; 14] =
 
 /// Requests, their times and their errors, by API. Kafka: `RequestMetrics`.
 #[derive(Debug, Default)]
-pub(crate) struct RequestMetrics(Mutex<SortedMap<ApiKey, ApiCounts>>);
+pub(crate) struct RequestMetrics(Mutex<BTreeMap<ApiKey, ApiCounts>>);
 
 #[derive(Debug, Default, Clone)]
 struct ApiCounts {
-    by_version: SortedMap<i16, u64>,
-    by_error: SortedMap<ErrorCode, u64>,
+    by_version: BTreeMap<i16, u64>,
+    by_error: BTreeMap<ErrorCode, u64>,
     by_time: [u64; BUCKETS_MS.len()],
     time: Duration,
 }
@@ -99,7 +99,7 @@ impl RequestMetrics {
         api: ApiKey,
         version: i16,
         time: Duration,
-        errors: &SortedMap<ErrorCode, u64>,
+        errors: &BTreeMap<ErrorCode, u64>,
     ) {
         let bucket = BUCKETS_MS.partition_point(|limit| *limit < time.as_secs_f64() * 1e3);
         let mut apis = self.0.lock();

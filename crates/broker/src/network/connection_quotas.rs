@@ -1,11 +1,11 @@
 //! [`ConnectionQuotas`]: limits the connections of a listener, and decides which one is closed for a new one.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -38,7 +38,7 @@ pub(super) struct ConnectionQuotas {
 #[derive(Debug, Default)]
 struct Connections {
     last_number: u64,
-    by_number: SortedMap<u64, TrackedConnection>,
+    by_number: BTreeMap<u64, TrackedConnection>,
 }
 
 #[derive(Debug)]

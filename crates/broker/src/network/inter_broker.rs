@@ -1,12 +1,12 @@
 //! Connections from this broker to other brokers: how they are opened, kept open, and timed out.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use milena_collections::SortedMap;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use milena_protocol::{
     ApiKey, Decoder, EncodeError, Frame, FrameReader, Message, Request, decode_response_header,
@@ -210,7 +210,7 @@ pub(crate) struct ConnectionPool {
     connector: BrokerConnector,
     listener: String,
     connections_per_broker: usize,
-    brokers: Mutex<SortedMap<i32, Arc<PooledConnections>>>,
+    brokers: Mutex<BTreeMap<i32, Arc<PooledConnections>>>,
 }
 
 #[derive(Debug)]

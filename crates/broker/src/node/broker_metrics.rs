@@ -1,10 +1,10 @@
 //! The snapshot of a broker's metrics. Gauges are computed here, so they cost nothing between two snapshots.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_metrics::Metrics;
 use tokio::time::timeout;
 
@@ -60,7 +60,7 @@ impl BrokerContext {
 
     fn write_replicas(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
         let (id, configs) = (self.config.node_id, self.configs.load());
-        let mut by_min_isr = SortedMap::new();
+        let mut by_min_isr = BTreeMap::new();
         for topic in metadata.topics() {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
             for partition in topic.partitions().iter().filter(|partition| partition.leader == id) {

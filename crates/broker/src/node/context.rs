@@ -1,10 +1,10 @@
 //! [`BrokerContext`]: what the requests and tasks of a broker use.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Request, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -47,7 +47,7 @@ pub(crate) struct BrokerContext {
     pub(crate) faults: BrokerFaults,
     pub(crate) connector: BrokerConnector,
     /// By the name of the listener in capitals. Locked during a change of the broker's settings.
-    pub(crate) listener_security: Mutex<SortedMap<String, SharedListenerSecurity>>,
+    pub(crate) listener_security: Mutex<BTreeMap<String, SharedListenerSecurity>>,
     pub(crate) metadata_cache: Arc<MetadataCache>,
     pub(crate) configs: SharedConfigs,
     pub(crate) authorizer: Arc<Authorizer>,

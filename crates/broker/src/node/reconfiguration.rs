@@ -1,8 +1,8 @@
 //! Changes the dynamic settings of brokers, and applies those of this broker's listeners.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 
 use super::context::BrokerContext;
@@ -15,11 +15,11 @@ impl BrokerContext {
     /// Applies the saved TLS and SASL settings to the listeners, before they accept connections. Blocking.
     pub(crate) fn attach_listeners(
         &self,
-        listeners: SortedMap<String, SharedListenerSecurity>,
+        listeners: BTreeMap<String, SharedListenerSecurity>,
     ) -> Result<(), BrokerError> {
         let mut saved = self.configs.load().settings.of_broker(self.config.node_id);
         saved.retain(|name, _| listener_of(name).is_some_and(|listener| listeners.contains_key(&listener)));
-        for name in saved.keys().filter_map(|name| listener_of(name)).collect::<SortedSet<_>>() {
+        for name in saved.keys().filter_map(|name| listener_of(name)).collect::<BTreeSet<_>>() {
             listeners[&name].store(open_listener(&self.config.with_dynamic(&saved)?, &name)?);
         }
         *self.listener_security.lock() = listeners;
@@ -36,7 +36,7 @@ impl BrokerContext {
         validate_only: bool,
     ) -> Result<(), ControllerError> {
         let listeners = self.listener_security.lock();
-        let named: SortedSet<_> = changes.iter().filter_map(|change| listener_of(&change.name)).collect();
+        let named: BTreeSet<_> = changes.iter().filter_map(|change| listener_of(&change.name)).collect();
         if broker.is_none() && !named.is_empty() {
             return refuse(
                 ErrorCode::INVALID_REQUEST,

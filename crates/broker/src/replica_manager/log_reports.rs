@@ -1,6 +1,7 @@
 //! What a broker reports about its logs, so that the controller elects no replica that has lost records (KIP-966).
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::Uuid;
 use milena_storage::{EpochEntry, LogIntegrity, StorageError, TopicPartition};
 
@@ -22,7 +23,7 @@ pub(crate) struct IntactLogs {
     /// The broker epoch of the last clean shutdown.
     pub(crate) clean_shutdown_epoch: Option<i64>,
     /// The partitions whose logs were opened as that shutdown left them, by topic id and number.
-    pub(crate) unchanged: SortedSet<(Uuid, i32)>,
+    pub(crate) unchanged: BTreeSet<(Uuid, i32)>,
 }
 
 impl IntactLogs {
@@ -34,7 +35,7 @@ impl IntactLogs {
 }
 
 /// The logs of a broker's partitions without a leader, by topic id and number.
-pub(crate) type LeaderlessLogs = SortedMap<(Uuid, i32), LeaderlessLog>;
+pub(crate) type LeaderlessLogs = BTreeMap<(Uuid, i32), LeaderlessLog>;
 
 /// The log of a replica without a leader. Its end does not change within the leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -58,7 +59,7 @@ pub(crate) struct LeaderlessLog {
 impl ReplicaManager {
     /// The logs that were opened as the last clean shutdown left them. Warns of replicas without a log. Call it at the start. Blocking.
     pub(crate) fn find_intact_logs(&self, state: &ClusterState) -> IntactLogs {
-        let (mut unchanged, mut missing) = (SortedSet::new(), Vec::new());
+        let (mut unchanged, mut missing) = (BTreeSet::new(), Vec::new());
         for (name, topic) in &state.topics {
             let own =
                 (0..).zip(&topic.partitions).filter(|(_, state)| state.replicas.contains(&self.node_id));

@@ -14,14 +14,13 @@ mod replication_quota;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use foldhash::fast::FixedState;
-use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::fs::DiskFaults;
 use milena_storage::{LogConfig, LogHandle, LogManager, NewLog, StorageError, TopicPartition};
@@ -71,11 +70,11 @@ pub(crate) struct ReplicaManager {
     /// Start of the time that [`Self::now`] returns.
     started: Instant,
     /// The content of `replication-offset-checkpoint`.
-    high_watermarks: Mutex<SortedMap<TopicPartition, i64>>,
+    high_watermarks: Mutex<BTreeMap<TopicPartition, i64>>,
     queues: ReplicationQueues,
     inbox: Mutex<Option<ReplicationInbox>>,
     /// For each topic with a coordinator: notified when this broker becomes leader or follower of a partition.
-    role_watches: Mutex<SortedMap<String, Arc<Notify>>>,
+    role_watches: Mutex<BTreeMap<String, Arc<Notify>>>,
     /// Whether the log directory has failed, so that all partitions are offline. Changes under `topics_lock`.
     offline: AtomicBool,
     /// Notified when the log directory fails.
@@ -85,12 +84,12 @@ pub(crate) struct ReplicaManager {
 
 // The hasher is fixed, so that a simulation visits the topics in the same order in each run.
 type HostedTopics = HashMap<Arc<str>, Arc<HostedTopic>, FixedState>;
-type OpenedLogs = SortedMap<TopicPartition, Result<Arc<LogHandle>, StorageError>>;
+type OpenedLogs = BTreeMap<TopicPartition, Result<Arc<LogHandle>, StorageError>>;
 
 #[derive(Debug, Clone)]
 struct HostedTopic {
     id: Uuid,
-    partitions: SortedMap<i32, HostedPartition>,
+    partitions: BTreeMap<i32, HostedPartition>,
 }
 
 /// A partition, or a marker for one whose log cannot be used.
@@ -279,7 +278,7 @@ impl ReplicaManager {
                     // Fetch sessions may wait for changes of the old topic with this name.
                     let replaced = replaced.iter().flat_map(|replaced| replaced.partitions.values());
                     replaced.for_each(HostedPartition::stop);
-                    HostedTopic { id: topic.id, partitions: SortedMap::new() }
+                    HostedTopic { id: topic.id, partitions: BTreeMap::new() }
                 }
             };
             next.insert(topic.name.clone(), Arc::new(self.apply_roles(hosted, topic, &mut logs)));
@@ -299,7 +298,7 @@ impl ReplicaManager {
         if self.is_offline() {
             return OpenedLogs::new();
         }
-        let mut wanted = SortedMap::new();
+        let mut wanted = BTreeMap::new();
         for topic in topics {
             let config = self.log_config(&topic.name);
             let served = served.get(&topic.name).filter(|served| served.id == topic.id);

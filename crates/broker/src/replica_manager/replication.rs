@@ -2,11 +2,10 @@
 //!
 //! They only move messages. The state machines of [`crate::replica_manager::replica`] decide what to request, and what a response means.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
@@ -56,7 +55,7 @@ impl Replication {
     pub(crate) fn start(deps: ReplicationDeps) -> Self {
         let inbox = deps.replica_manager.take_inbox().unwrap_or_else(|| ReplicationQueues::new().1);
         let fetchers =
-            ReplicaFetcherManager { deps: deps.clone(), tasks: SortedMap::new(), leaders: HashMap::new() };
+            ReplicaFetcherManager { deps: deps.clone(), tasks: BTreeMap::new(), leaders: HashMap::new() };
         let gate = deps.gate.clone();
         let fetch = gate.spawn(fetchers.run(inbox.fetch));
         let isr = gate.spawn(AlterPartitionManager { deps, controller: None }.run(inbox.isr));
@@ -75,7 +74,7 @@ impl Drop for Replication {
 /// Starts one fetcher task for each leader, and passes it the partitions to follow (Kafka: `ReplicaFetcherManager`).
 struct ReplicaFetcherManager {
     deps: ReplicationDeps,
-    tasks: SortedMap<i32, FetcherHandle>,
+    tasks: BTreeMap<i32, FetcherHandle>,
     /// The leader of each followed partition.
     leaders: HashMap<TopicPartition, i32>,
 }
@@ -398,7 +397,7 @@ impl AlterPartitionManager {
     }
 
     fn request(&self, changes: &[AlterPartitionItem]) -> AlterPartitionRequest {
-        let mut topics: SortedMap<Uuid, Vec<PartitionData>> = SortedMap::new();
+        let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
         for change in changes {
             let isr = change.request.isr.iter();
             topics.entry(change.topic_id).or_default().push(PartitionData {

@@ -2,9 +2,9 @@
 //!
 //! In-sync replicas are never throttled. Unlike in Kafka, their traffic does not count either, so it cannot starve a reassignment.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_storage::TopicPartition;
 use parking_lot::Mutex;
 
@@ -25,7 +25,7 @@ pub(crate) struct ReplicationQuota {
 #[derive(Debug, Default)]
 struct ParsedLists {
     version: u64,
-    by_topic: SortedMap<String, Option<ThrottledReplicas>>,
+    by_topic: BTreeMap<String, Option<ThrottledReplicas>>,
 }
 
 #[derive(Debug, Default)]
@@ -79,7 +79,7 @@ impl ReplicationQuota {
         };
         let mut lists = self.lists.lock();
         if lists.version != snapshot.version {
-            *lists = ParsedLists { version: snapshot.version, by_topic: SortedMap::new() };
+            *lists = ParsedLists { version: snapshot.version, by_topic: BTreeMap::new() };
         }
         let replicas =
             lists.by_topic.entry(partition.topic.clone()).or_insert_with(|| ThrottledReplicas::parse(list));

@@ -1,12 +1,12 @@
 //! [`TestCluster`]: brokers with a shared registry, for tests that need access to their internals.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::Uuid;
 use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use milena_protocol::records::{BatchBuilder, Seal};
@@ -48,10 +48,10 @@ pub(crate) const INTERNAL: &str = "INTERNAL";
 /// A registry and its brokers. Some may be down.
 pub(crate) struct TestCluster {
     pub(crate) registry: Arc<ClusterRegistry>,
-    pub(crate) configs: SortedMap<i32, BrokerConfig>,
-    pub(crate) brokers: SortedMap<i32, Broker>,
+    pub(crate) configs: BTreeMap<i32, BrokerConfig>,
+    pub(crate) brokers: BTreeMap<i32, Broker>,
     /// The disk faults of each broker.
-    pub(crate) disks: SortedMap<i32, DiskFaults>,
+    pub(crate) disks: BTreeMap<i32, DiskFaults>,
 }
 
 impl TestCluster {
@@ -152,7 +152,7 @@ impl TestCluster {
     }
 
     /// The leader and leader epoch of partition 0, as each broker knows them.
-    pub(crate) fn leaders(&self, topic: &str) -> SortedMap<i32, Option<(i32, i32)>> {
+    pub(crate) fn leaders(&self, topic: &str) -> BTreeMap<i32, Option<(i32, i32)>> {
         let of = |broker: &Broker| {
             let cache = broker.context().metadata_cache.load();
             let partition = cache.topic(topic)?.partition(0)?;

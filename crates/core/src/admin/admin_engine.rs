@@ -1,10 +1,10 @@
 //! [`AdminEngine`]: sends the requests of an admin client.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
 use milena_protocol::{ErrorCode, Request};
 
 use super::api_driver::{AdminApiDriver, CallLimits};
@@ -193,7 +193,7 @@ impl AdminEngine {
         config.max_in_flight = IN_FLIGHT_MAX;
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
         let (queue, submissions) = CallQueue::bounded(client.signal(), REQUESTS_MAX);
-        let requests = AdminRequests { submissions, calls: SortedMap::new(), api_drivers: Vec::new() };
+        let requests = AdminRequests { submissions, calls: BTreeMap::new(), api_drivers: Vec::new() };
         let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
         (engine, AdminHandle { queue, client, max_retries: u32::MAX })
     }
@@ -211,14 +211,14 @@ struct Call {
 struct AdminRequests {
     submissions: CallReceiver<Submission>,
     /// At most [`REQUESTS_MAX`].
-    calls: SortedMap<RequestToken, Call>,
+    calls: BTreeMap<RequestToken, Call>,
     api_drivers: Vec<AdminApiDriver>,
 }
 
 impl RequestManager<()> for AdminRequests {
     fn poll(&mut self, turn: &mut Turn<'_, ()>) -> Instant {
         let is_abandoned = |_: &RequestToken, call: &mut Call| call.slot.is_abandoned();
-        for (token, _) in self.calls.extract(is_abandoned) {
+        for (token, _) in self.calls.extract_if(.., is_abandoned) {
             turn.client.cancel(token);
         }
         for submission in self.submissions.drain() {

@@ -1,9 +1,9 @@
 //! [`AdminApiDriver`]: runs an admin call whose items belong to different brokers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::{
     FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse,
 };
@@ -48,7 +48,7 @@ pub(super) struct AdminApiDriver {
     /// The batches that wait for their backoff, with its end.
     unsent: Vec<(Instant, Batch)>,
     /// The batches that the client core has, with the time of their next check.
-    submitted: SortedMap<RequestToken, (Instant, Batch)>,
+    submitted: BTreeMap<RequestToken, (Instant, Batch)>,
     /// By [`ItemId`].
     results: ParsedItems,
     slot: Slot<CallResults>,
@@ -144,7 +144,7 @@ impl AdminApiDriver {
             }
         }
         let results = same_for_all(ids, None);
-        Self { handler, limits, unsent, submitted: SortedMap::new(), results, slot }
+        Self { handler, limits, unsent, submitted: BTreeMap::new(), results, slot }
     }
 
     /// Sends the requests that are due. Returns the time of the next poll, or `None` if the call has ended.
@@ -291,7 +291,7 @@ impl AdminApiDriver {
         now: Instant,
     ) {
         let Some((_, batch)) = self.submitted.remove(&token) else { return };
-        let mut next: SortedMap<NextStep, Vec<ItemId>> = SortedMap::new();
+        let mut next: BTreeMap<NextStep, Vec<ItemId>> = BTreeMap::new();
         let parse = |response| match batch.step.stage {
             Stage::Lookup => parse_lookup(&self.targets(&batch), response),
             _ => (self.codec(batch.step.form).parse)(&batch.ids, response),

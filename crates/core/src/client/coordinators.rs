@@ -1,8 +1,8 @@
 //! [`Coordinators`]: finds the coordinators of groups and transactions (KIP-699).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 
 use crate::cluster::NodeId;
@@ -35,12 +35,12 @@ enum Lookup {
 /// The known coordinators, and the lookups.
 #[derive(Debug, Default)]
 pub(super) struct Coordinators {
-    lookups: SortedMap<CoordinatorKey, Lookup>,
+    lookups: BTreeMap<CoordinatorKey, Lookup>,
     any_wanted: bool,
     /// The brokers that have named a coordinator that does not work.
-    doubted_sources: SortedSet<NodeId>,
+    doubted_sources: BTreeSet<NodeId>,
     /// The brokers that have returned NOT_COORDINATOR.
-    refusers: SortedSet<NodeId>,
+    refusers: BTreeSet<NodeId>,
 }
 
 impl Coordinators {
@@ -135,12 +135,12 @@ impl Coordinators {
     }
 
     /// Takes the brokers that have denied to be the coordinator.
-    pub(super) fn take_refusers(&mut self) -> SortedSet<NodeId> {
+    pub(super) fn take_refusers(&mut self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.refusers)
     }
 
     /// Takes the brokers that the next lookups should avoid.
-    pub(super) fn take_doubted_sources(&mut self) -> SortedSet<NodeId> {
+    pub(super) fn take_doubted_sources(&mut self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.doubted_sources)
     }
 }

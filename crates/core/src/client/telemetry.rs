@@ -3,10 +3,10 @@
 //! Telemetry must not disturb the client: it opens and closes no connection, and logs nothing above `debug`.
 
 use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_metrics::otlp::{self, PayloadHeader};
 use milena_metrics::{Metric, MetricKind, MetricLabels};
 use milena_protocol::messages::{
@@ -51,7 +51,7 @@ enum TelemetryPhase {
 #[derive(Debug, Default)]
 struct PushedTotals {
     at: Instant,
-    values: SortedMap<(String, MetricLabels), f64>,
+    values: BTreeMap<(String, MetricLabels), f64>,
 }
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ pub(super) struct TelemetryManager {
     /// Only an accepted push changes them, so that the next one makes up for a refused one.
     pushed: Arc<PushedTotals>,
     /// The connected brokers that take telemetry.
-    nodes: SortedSet<NodeId>,
+    nodes: BTreeSet<NodeId>,
     /// The client stays with one broker, which can then enforce the interval.
     node: Option<NodeId>,
     request_timeout: Duration,
@@ -75,7 +75,7 @@ impl TelemetryManager {
             phase: TelemetryPhase::SubscribeAt(Instant::ORIGIN),
             subscription: Arc::default(),
             pushed: Arc::default(),
-            nodes: SortedSet::new(),
+            nodes: BTreeSet::new(),
             node: None,
             request_timeout,
             rng: SmallRng::seed_from_u64(seed),
@@ -115,7 +115,7 @@ impl TelemetryManager {
                     metrics: Arc::clone(turn.client.network.metrics()),
                     subscription: Arc::clone(&self.subscription),
                     pushed: Arc::clone(&self.pushed),
-                    totals: PushedTotals { at: turn.now, values: SortedMap::new() },
+                    totals: PushedTotals { at: turn.now, values: BTreeMap::new() },
                     request: PushTelemetryRequest { terminating: is_last, ..Default::default() },
                 }));
                 TelemetryPhase::Collecting

@@ -1,10 +1,9 @@
 //! Submitted requests: the client finds the right broker, connects to it, sends the request, and retries.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 
 use super::coordinators::{Coordinators, SUSPICION_INTERVAL};
@@ -45,9 +44,9 @@ pub(super) struct UnsentRequests {
     hedges_requests: bool,
     pub(super) backoff: RetryBackoff,
     /// In the order of submission. The managers limit their number.
-    requests: SortedMap<RequestToken, SubmittedRequest>,
+    requests: BTreeMap<RequestToken, SubmittedRequest>,
     /// The request that each attempt belongs to.
-    attempts: SortedMap<RequestToken, RequestToken>,
+    attempts: BTreeMap<RequestToken, RequestToken>,
     /// At most one for each submitted request.
     ended: VecDeque<Completion>,
     wake_at: Instant,
@@ -61,8 +60,8 @@ impl UnsentRequests {
             request_timeout: config.request_timeout,
             hedges_requests: config.hedges_requests,
             backoff: RetryBackoff::new(config.retry_backoff, config.retry_backoff_max, seed),
-            requests: SortedMap::new(),
-            attempts: SortedMap::new(),
+            requests: BTreeMap::new(),
+            attempts: BTreeMap::new(),
             ended: VecDeque::new(),
             wake_at: Instant::FAR_FUTURE,
             waiting: 0,
@@ -154,7 +153,8 @@ impl UnsentRequests {
         }
         let mut requests = std::mem::take(&mut self.requests);
         let is_late = |_: &RequestToken, submitted: &mut SubmittedRequest| now >= submitted.request.deadline;
-        for (_, submitted) in requests.extract(is_late) {
+        let late: Vec<_> = requests.extract_if(.., is_late).collect();
+        for (_, submitted) in late {
             self.time_out(submitted, metadata, network, coordinators, now);
         }
         let mut stranded = Vec::new();
@@ -252,7 +252,8 @@ impl UnsentRequests {
         let waits = |token: &RequestToken, submitted: &mut SubmittedRequest| {
             submitted.attempts.is_empty() && is_affected(*token, &submitted.target)
         };
-        for (_, submitted) in self.requests.extract(waits) {
+        let waiting: Vec<_> = self.requests.extract_if(.., waits).collect();
+        for (_, submitted) in waiting {
             self.end(submitted, None, Err(failure.clone()));
         }
     }

@@ -1,8 +1,7 @@
 //! The metrics of fetches and polls. Kafka: `FetchMetricsManager`, `FetchMetricsAggregator`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-use milena_collections::SortedMap;
 
 use super::{FetchBuffer, FetchedBatches};
 use crate::cluster::NodeId;
@@ -10,7 +9,7 @@ use crate::metrics::{ClientMetrics, SensorId, Sensors};
 
 /// The bytes and the records of a fetch response, by topic.
 #[derive(Debug, Default)]
-pub(super) struct FetchTotals(SortedMap<Arc<str>, (f64, f64)>);
+pub(super) struct FetchTotals(BTreeMap<Arc<str>, (f64, f64)>);
 
 impl FetchTotals {
     /// Adds the part of a partition. `follower` is the broker, unless it is the leader.

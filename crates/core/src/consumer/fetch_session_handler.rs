@@ -1,10 +1,9 @@
 //! The client's part of a fetch session (KIP-227). The first request contains all partitions, later ones only the changes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::{ErrorCode, Uuid};
@@ -47,15 +46,15 @@ pub(super) struct FetchSessionHandler {
     epoch: i32,
     /// Whether the session uses topic ids.
     by_id: bool,
-    partitions: SortedMap<TopicPartition, SessionPartition>,
+    partitions: BTreeMap<TopicPartition, SessionPartition>,
     /// The partitions in the order of the next request. A changed partition gets a new number, so that a partition with new data moves to
     /// the end.
-    order: SortedMap<u64, TopicPartition>,
+    order: BTreeMap<u64, TopicPartition>,
     last_ticket: u64,
     /// The highest number that was sent. The broker knows all partitions up to it.
     sent_ticket: u64,
     /// The partitions that the broker still has in the session, but that are no longer needed.
-    forgotten: SortedSet<(TopicPartition, Uuid)>,
+    forgotten: BTreeSet<(TopicPartition, Uuid)>,
     names: HashMap<Uuid, Arc<str>, FixedState>,
     /// The number of partitions without a topic id.
     without_id: usize,
@@ -214,7 +213,7 @@ impl FetchSessionHandler {
     }
 }
 
-fn forgotten_topics(forgotten: SortedSet<(TopicPartition, Uuid)>, by_id: bool) -> Vec<ForgottenTopic> {
+fn forgotten_topics(forgotten: BTreeSet<(TopicPartition, Uuid)>, by_id: bool) -> Vec<ForgottenTopic> {
     let mut topics: Vec<ForgottenTopic> = Vec::new();
     for (TopicPartition { topic, partition }, topic_id) in forgotten {
         // A session with topic ids never contains a topic without one.

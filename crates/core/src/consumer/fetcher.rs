@@ -1,10 +1,10 @@
 //! [`Fetcher`]: keeps one Fetch request in flight to each leader of an assigned partition. Kafka:
 //! `FetchRequestManager`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordsError;
@@ -36,9 +36,9 @@ const WAIT_MIN: Duration = Duration::from_millis(2);
 #[derive(Debug)]
 pub(super) struct Fetcher {
     config: Arc<ConsumerConfig>,
-    nodes: SortedMap<NodeId, NodeFetch>,
+    nodes: BTreeMap<NodeId, NodeFetch>,
     /// The broker whose fetch session contains the partition.
-    placed: SortedMap<TopicPartition, NodeId>,
+    placed: BTreeMap<TopicPartition, NodeId>,
     missing_topics: MissingTopics,
     /// When to mark the topics as used again. Otherwise the metadata would drop them.
     touch_topics_at: Instant,
@@ -67,9 +67,9 @@ struct NodeFetch {
     /// When a partition last left the session because its reader was behind.
     reader_behind_at: Option<Instant>,
     /// The partitions of the next fetch that were in no response since their assignment or seek.
-    unreported: SortedSet<TopicPartition>,
+    unreported: BTreeSet<TopicPartition>,
     /// The same for the fetch in flight, if that is incremental.
-    unreported_in_flight: SortedSet<TopicPartition>,
+    unreported_in_flight: BTreeSet<TopicPartition>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -84,8 +84,8 @@ impl Fetcher {
     pub(super) fn new(config: &Arc<ConsumerConfig>) -> Self {
         Self {
             config: Arc::clone(config),
-            nodes: SortedMap::new(),
-            placed: SortedMap::new(),
+            nodes: BTreeMap::new(),
+            placed: BTreeMap::new(),
             missing_topics: MissingTopics::default(),
             touch_topics_at: Instant::ORIGIN,
             name_rack_at: Instant::ORIGIN,

@@ -1,9 +1,9 @@
 //! [`MissingTopics`]: assigned topics that do not exist.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 
 use crate::metadata::Metadata;
@@ -15,7 +15,7 @@ use crate::time::Instant;
 #[derive(Debug, Default)]
 pub(super) struct MissingTopics {
     /// When a broker first reported it.
-    since: SortedMap<Arc<str>, Instant>,
+    since: BTreeMap<Arc<str>, Instant>,
 }
 
 impl MissingTopics {

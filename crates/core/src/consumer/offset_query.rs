@@ -1,9 +1,9 @@
 //! [`OffsetQuery`]: looks up offsets of many partitions. Only the leader of a partition can answer.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     ListOffsetsRequest, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
@@ -91,7 +91,7 @@ struct Asked {
 #[derive(Debug, Default)]
 pub(super) struct OffsetQuery {
     /// The partitions without a result.
-    partitions: SortedMap<TopicPartition, QueriedPartition>,
+    partitions: BTreeMap<TopicPartition, QueriedPartition>,
     last_error: Option<Arc<str>>,
 }
 
@@ -122,7 +122,7 @@ impl OffsetQuery {
         now: Instant,
     ) -> Instant {
         let mut check_again_at = Instant::FAR_FUTURE;
-        let mut by_leader: SortedMap<NodeId, Vec<LeaderQuestion>> = SortedMap::new();
+        let mut by_leader: BTreeMap<NodeId, Vec<LeaderQuestion>> = BTreeMap::new();
         for (partition, queried) in self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
         {
             if now < queried.retry.next_at {
@@ -297,7 +297,7 @@ fn request_for(
     ClientRequest { may_repeat: true, ..request }
 }
 
-type FoundOffsets = SortedMap<TopicPartition, (ErrorCode, FoundOffset)>;
+type FoundOffsets = BTreeMap<TopicPartition, (ErrorCode, FoundOffset)>;
 
 fn decode(
     question: OffsetQuestion,

@@ -1,8 +1,8 @@
 //! [`OffsetsManager`]: looks up offsets of partitions. Kafka: `OffsetsRequestManager`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
 
@@ -35,7 +35,7 @@ enum Purpose {
 struct WaitingCall {
     slot: Slot<Offsets>,
     /// The partitions whose lookup is not complete.
-    lookups: SortedMap<TopicPartition, OffsetLookup>,
+    lookups: BTreeMap<TopicPartition, OffsetLookup>,
     falls_back_to_end: bool,
     found: Offsets,
     /// `called_at` in milliseconds since the Unix epoch.
@@ -76,7 +76,7 @@ impl OffsetsManager {
     fn take_calls(&mut self, turn: &mut Turn<'_, ConsumerState>) {
         for OffsetsCall { starts, falls_back_to_end, deadline, slot } in self.new_calls.drain() {
             let wall_millis = self.clock.millis_at(turn.now);
-            let (lookups, found) = (SortedMap::new(), Offsets::new());
+            let (lookups, found) = (BTreeMap::new(), Offsets::new());
             let mut call = WaitingCall {
                 slot,
                 lookups,
@@ -98,7 +98,7 @@ impl OffsetsManager {
     /// Starts queries for partitions whose position is unknown or must be validated.
     fn query_positions(
         &mut self,
-        unpositioned: &SortedSet<TopicPartition>,
+        unpositioned: &BTreeSet<TopicPartition>,
         turn: &mut Turn<'_, ConsumerState>,
     ) {
         if unpositioned.is_empty() {

@@ -1,9 +1,9 @@
 //! [`SubscriptionState`]: the assigned partitions with their positions.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 
 use super::StartAt;
@@ -147,13 +147,13 @@ impl AssignedPartition {
 /// changed.
 #[derive(Debug)]
 pub(super) struct SubscriptionState {
-    partitions: SortedMap<TopicPartition, AssignedPartition>,
+    partitions: BTreeMap<TopicPartition, AssignedPartition>,
     /// Changed partitions that the `Fetcher` must process.
-    changed: SortedSet<TopicPartition>,
+    changed: BTreeSet<TopicPartition>,
     /// Partitions that wait for an offset from their leader, for the `OffsetsManager`.
-    unpositioned: SortedSet<TopicPartition>,
+    unpositioned: BTreeSet<TopicPartition>,
     /// When to process partitions again that had an error, or are read from a follower.
-    retries: SortedSet<(Instant, TopicPartition)>,
+    retries: BTreeSet<(Instant, TopicPartition)>,
     /// After this time without an error, the backoff starts again with its first value.
     backoff_max: Duration,
 }
@@ -161,10 +161,10 @@ pub(super) struct SubscriptionState {
 impl SubscriptionState {
     pub(super) fn new(config: &ClientConfig) -> Self {
         Self {
-            partitions: SortedMap::new(),
-            changed: SortedSet::new(),
-            unpositioned: SortedSet::new(),
-            retries: SortedSet::new(),
+            partitions: BTreeMap::new(),
+            changed: BTreeSet::new(),
+            unpositioned: BTreeSet::new(),
+            retries: BTreeSet::new(),
             backoff_max: config.retry_backoff_max,
         }
     }
@@ -404,7 +404,7 @@ impl SubscriptionState {
     }
 
     /// Takes the partitions that have changed since the last call, and those whose backoff is over.
-    pub(super) fn take_changed(&mut self, now: Instant) -> SortedSet<TopicPartition> {
+    pub(super) fn take_changed(&mut self, now: Instant) -> BTreeSet<TopicPartition> {
         while self.next_retry_at() <= now
             && let Some((_, partition)) = self.retries.pop_first()
         {
@@ -419,7 +419,7 @@ impl SubscriptionState {
     }
 
     /// Takes the partitions that need an offset from their leader.
-    pub(super) fn take_unpositioned(&mut self) -> SortedSet<TopicPartition> {
+    pub(super) fn take_unpositioned(&mut self) -> BTreeSet<TopicPartition> {
         std::mem::take(&mut self.unpositioned)
     }
 }

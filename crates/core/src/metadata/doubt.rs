@@ -1,9 +1,9 @@
 //! Which responses may be outdated. The client counts those that contradict the view, until it believes them (metadata_64).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::Uuid;
 
 use crate::cluster::{Cluster, TopicInfo};
@@ -16,7 +16,7 @@ pub(super) struct ResponseTrust {
     /// Changes that are not applied yet, because the response may be outdated.
     pub(super) doubts: Doubts,
     /// The version of the view after the last response of each broker.
-    heard_at: SortedMap<NodeId, u64>,
+    heard_at: BTreeMap<NodeId, u64>,
     /// The node that has sent the first usable response.
     pub(super) first_source: Option<NodeId>,
     /// A broker that may lag behind, until the updater has passed it to the network client.
@@ -44,11 +44,11 @@ impl ResponseTrust {
 #[derive(Debug, Default)]
 pub(super) struct Doubts {
     /// The consecutive responses with an older leader epoch, by topic and partition.
-    pub(super) older_epochs: SortedMap<(Arc<str>, i32), Doubt>,
+    pub(super) older_epochs: BTreeMap<(Arc<str>, i32), Doubt>,
     /// The consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
-    pub(super) unknown_topics: SortedMap<Arc<str>, Doubt>,
+    pub(super) unknown_topics: BTreeMap<Arc<str>, Doubt>,
     /// The consecutive responses with fewer partitions, by topic.
-    pub(super) fewer_partitions: SortedMap<Arc<str>, Doubt>,
+    pub(super) fewer_partitions: BTreeMap<Arc<str>, Doubt>,
     pub(super) former_ids: FormerTopicIds,
 }
 
@@ -103,9 +103,9 @@ const RESPONSES_AFTER_REFUSAL: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct FormerTopicIds {
     /// The newest id is the first one.
-    ids: SortedMap<Arc<str>, Vec<Uuid>>,
+    ids: BTreeMap<Arc<str>, Vec<Uuid>>,
     /// The consecutive responses with another id than the known one.
-    responses: SortedMap<Arc<str>, Doubt>,
+    responses: BTreeMap<Arc<str>, Doubt>,
     /// Whether a broker has refused a request for an unknown topic or id, since the last response without doubts.
     has_refusal: bool,
 }

@@ -1,9 +1,8 @@
 //! Builds the next snapshot from the previous one and a metadata response (metadata_05, metadata_08, metadata_09 and metadata_14).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -163,8 +162,8 @@ impl Merge<'_> {
             return;
         }
         let before = merged.cluster.topic_count();
-        let named: SortedSet<&str> = match self.wanted {
-            Some(_) => SortedSet::new(),
+        let named: BTreeSet<&str> = match self.wanted {
+            Some(_) => BTreeSet::new(),
             None => response.topics.iter().filter_map(|topic| topic.name.as_deref()).collect(),
         };
         let keeps = |topic: &str| match self.wanted {
@@ -388,7 +387,7 @@ pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
         })
         .map(|topic| Arc::clone(&topic.name))
         .collect();
-    let nodes: SortedSet<NodeId> = cluster.nodes().map(|node| node.id).collect();
+    let nodes: BTreeSet<NodeId> = cluster.nodes().map(|node| node.id).collect();
     for name in &stranded {
         if let Some(topic) = cluster.topic_mut(name) {
             for partition in &mut topic.partitions {
@@ -404,7 +403,7 @@ pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataChange {
     /// Topics that were added or removed, or have a new id, partition, leader or replica.
-    pub topics: SortedSet<Arc<str>>,
+    pub topics: BTreeSet<Arc<str>>,
     /// Whether brokers were added or removed, or have a new address.
     pub nodes_changed: bool,
 }

@@ -1,9 +1,9 @@
 //! Sends metadata requests (Kafka: `DefaultMetadataUpdater`). A silent broker does not delay a refresh: the updater asks another one.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use milena_protocol::messages::MetadataRequest;
 use milena_protocol::{ApiKey, VersionRange};
 
@@ -45,7 +45,7 @@ pub struct MetadataUpdater {
     /// At most one request for all topics and one for some topics.
     under_way: Vec<UnderWay>,
     /// The nodes whose request has failed since the last success or backoff. The updater prefers the other nodes.
-    failed: SortedSet<NodeId>,
+    failed: BTreeSet<NodeId>,
     /// Since when a refresh has been due without a successful response (KIP-1102).
     due_since: Option<Instant>,
     /// Whether a refresh is due but no connection is ready. The updater then waits for the next event or `wake_at`.
@@ -71,7 +71,7 @@ impl MetadataUpdater {
             // With 0, the trigger would be due again at once, and the driver would never sleep.
             rebootstrap_trigger: config.rebootstrap_trigger.max(RETRY_MIN),
             under_way: Vec::new(),
-            failed: SortedSet::new(),
+            failed: BTreeSet::new(),
             due_since: None,
             blocked: false,
             wake_at: Instant::FAR_FUTURE,

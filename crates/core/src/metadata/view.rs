@@ -1,10 +1,9 @@
 //! The metadata as callers' threads see it, and their requests for topics and refreshes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use arc_swap::Guard;
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 
 use super::{RefreshReason, RefreshReport};
@@ -61,7 +60,7 @@ impl AuthenticationFailures {
 /// Requests of callers that the driver has not handled yet.
 #[derive(Debug, Default)]
 pub(super) struct Mailbox {
-    pub(super) topics: SortedSet<Arc<str>>,
+    pub(super) topics: BTreeSet<Arc<str>>,
     pub(super) update: Option<RefreshReason>,
 }
 

@@ -1,11 +1,11 @@
 //! [`ClientMetrics`]: the sensors of a client, and their snapshot.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::DerefMut;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_protocol::ApiKey;
 
@@ -40,10 +40,10 @@ pub struct ClientMetrics {
 pub struct Sensors {
     clock: SampleClock,
     client: SensorSet,
-    nodes: SortedMap<NodeId, Arc<SensorSet>>,
-    topics: SortedMap<Arc<str>, Arc<SensorSet>>,
+    nodes: BTreeMap<NodeId, Arc<SensorSet>>,
+    topics: BTreeMap<Arc<str>, Arc<SensorSet>>,
     /// Only partitions with recent records or with a lag, unless `keeps_idle_partitions`.
-    partitions: SortedMap<TopicPartition, Arc<SensorSet>>,
+    partitions: BTreeMap<TopicPartition, Arc<SensorSet>>,
     pub(crate) keeps_idle_partitions: bool,
     /// Describes the client in its telemetry.
     pub(crate) resource: MetricLabels,
@@ -62,9 +62,9 @@ impl ClientMetrics {
         let sensors = Sensors {
             clock: SampleClock::new(config.metrics_sample_window, config.metrics_samples),
             client: SensorSet::default(),
-            nodes: SortedMap::new(),
-            topics: SortedMap::new(),
-            partitions: SortedMap::new(),
+            nodes: BTreeMap::new(),
+            topics: BTreeMap::new(),
+            partitions: BTreeMap::new(),
             keeps_idle_partitions: config.has_debug_metrics,
             resource: MetricLabels::default(),
             polls: PollTimes::default(),

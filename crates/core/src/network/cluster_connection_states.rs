@@ -1,11 +1,11 @@
 //! The state of each connection: addresses, backoffs and requests in flight (Kafka: `ClusterConnectionStates`). It decides about times and
 //! addresses. `NetworkClient` uses it to connect and send.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::{ApiKey, VersionRange};
 use rand::rngs::SmallRng;
 
@@ -483,10 +483,10 @@ impl NodeConnection {
 /// The connections to all nodes, and the node of each socket.
 #[derive(Debug, Default)]
 pub(super) struct ClusterConnectionStates {
-    nodes: SortedMap<NodeLane, NodeConnection>,
-    by_connection: SortedMap<ConnectionId, NodeLane>,
+    nodes: BTreeMap<NodeLane, NodeConnection>,
+    by_connection: BTreeMap<ConnectionId, NodeLane>,
     /// The links of removed brokers. A rebootstrap removes all of them, often because of a request that was too large.
-    former_links: SortedMap<NodeLane, LinkCapacity>,
+    former_links: BTreeMap<NodeLane, LinkCapacity>,
 }
 
 impl ClusterConnectionStates {
@@ -583,7 +583,7 @@ impl ClusterConnectionStates {
 
     /// Panics if a node's sockets or requests do not match its state, or if a socket has no owner that would close it.
     pub(super) fn check_invariants(&self) {
-        let mut sockets = SortedMap::new();
+        let mut sockets = BTreeMap::new();
         for (node, connection) in self.iter() {
             let NodeConnection { state, channel, backup, race, .. } = connection;
             let (is_ready, is_connecting) =

@@ -1,8 +1,8 @@
 //! [`ConnectionMetrics`]: the metrics and the `tracing` span of each connection. Kafka: `Selector.SelectorMetrics`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
 use milena_protocol::ApiKey;
 use tracing::Span;
 
@@ -20,7 +20,7 @@ const LENGTH_BYTES: usize = 4;
 #[derive(Debug)]
 pub(super) struct ConnectionMetrics {
     pub(super) client: Arc<ClientMetrics>,
-    connections: SortedMap<ConnectionId, WatchedConnection>,
+    connections: BTreeMap<ConnectionId, WatchedConnection>,
 }
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl WatchedConnection {
 
 impl ConnectionMetrics {
     pub(super) fn new(client: ClientMetrics) -> Self {
-        Self { client: Arc::new(client), connections: SortedMap::new() }
+        Self { client: Arc::new(client), connections: BTreeMap::new() }
     }
 
     pub(super) fn note_command(&mut self, command: &Command, client_id: &str) {

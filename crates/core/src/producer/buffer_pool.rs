@@ -4,13 +4,11 @@
 //! Each batch reserves its memory. It returns the memory when the last user of its bytes, which may be the socket, has released them
 //! (accumulator_28 and accumulator_29). The number of waiters is limited by the callers: each call of `send` adds at most one.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-
-use milena_collections::SortedMap;
 
 use crate::invariant::bug;
 use crate::sync::{AtomicUsize, Mutex, MutexGuard, Ordering};
@@ -177,7 +175,7 @@ impl BufferPool {
     }
 
     /// Sets which accounts are suspected, each with the reason. No other account is.
-    pub(crate) fn set_suspected(&self, suspected: &SortedMap<QueueId, Arc<str>>) {
+    pub(crate) fn set_suspected(&self, suspected: &BTreeMap<QueueId, Arc<str>>) {
         let mut state = self.state.lock();
         for account in suspected.keys() {
             state.account(*account);
@@ -603,7 +601,7 @@ fn charge_for(bytes: usize) -> usize {
 /// The unused buffers, grouped by size.
 #[derive(Debug, Default)]
 struct SpareBuffers {
-    by_charge: SortedMap<usize, OneSize>,
+    by_charge: BTreeMap<usize, OneSize>,
     /// The total capacity of the buffers.
     bytes: usize,
     /// The number of calls of `take`.

@@ -1,11 +1,11 @@
 //! The results of records. All records of a batch share one completion, so that a record needs no allocation of its own.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
 
@@ -363,7 +363,7 @@ pub(crate) struct IncompleteBatches {
     pub(super) metrics: OnceLock<Arc<ClientMetrics>>,
     observer: OnceLock<Arc<dyn BatchObserver>>,
     unseen: Arc<UnseenFailures>,
-    batches: Mutex<SortedMap<u64, Arc<BatchCompletion>>>,
+    batches: Mutex<BTreeMap<u64, Arc<BatchCompletion>>>,
     /// The first failed batch that the `TransactionManager` has not seen.
     pub(crate) first_failure: Mutex<Option<(TopicPartition, ProduceError)>>,
 }

@@ -1,9 +1,8 @@
 //! State that the managers of a producer share: the producer id, the transaction, and a fatal error.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::producer_batch::ProducerIdentity;
 use super::{ProduceError, QueueId};
@@ -135,12 +134,12 @@ pub(crate) struct TransactionProgress {
     pub(crate) held_until: Instant,
     pub(crate) handling: RecordHandling,
     /// Below TV2: the partitions with records that wait for AddPartitionsToTxn.
-    pub(crate) new_partitions: SortedMap<QueueId, TopicPartition>,
+    pub(crate) new_partitions: BTreeMap<QueueId, TopicPartition>,
     /// Below TV2: the partitions and groups that the coordinator has added.
-    pub(crate) partitions: SortedSet<QueueId>,
-    pub(crate) groups: SortedSet<Arc<str>>,
+    pub(crate) partitions: BTreeSet<QueueId>,
+    pub(crate) groups: BTreeSet<Arc<str>>,
     /// The brokers that have received batches.
-    pub(crate) leaders: SortedSet<NodeId>,
+    pub(crate) leaders: BTreeSet<NodeId>,
     /// When EndTxn was last submitted. From then on, only the coordinator decides the result.
     pub(crate) ending_at: Option<Instant>,
     /// Whether the next transaction must not use this epoch: a sequence has a gap, or a broker may still read an old request.

@@ -1,9 +1,8 @@
 //! [`UnseenFailures`]: failed records whose error no caller has read.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-use milena_collections::SortedMap;
 
 use super::ProduceError;
 use crate::client::{Completion, RequestManager, Turn};
@@ -49,7 +48,7 @@ impl Undelivered {
 /// Their number may be slightly off when deliveries are dropped in the moment in which their batch fails.
 #[derive(Debug, Default)]
 pub(crate) struct UnseenFailures {
-    topics: Mutex<SortedMap<Arc<str>, TopicFailures>>,
+    topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
     /// Whether there are failures since the driver last checked.
     has_new_failures: AtomicBool,
     /// All failed records whose error was not read, also those with a `Delivery`. This number is exact.

@@ -1,8 +1,8 @@
 //! OffsetCommit and OffsetFetch.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
@@ -60,8 +60,8 @@ impl From<i64> for OffsetAndMetadata {
 /// The ids of a request's topics. Empty if a topic has none: the request then uses names.
 #[derive(Debug, Default)]
 pub(crate) struct TopicIds {
-    ids: SortedMap<Arc<str>, Uuid>,
-    names: SortedMap<Uuid, Arc<str>>,
+    ids: BTreeMap<Arc<str>, Uuid>,
+    names: BTreeMap<Uuid, Arc<str>>,
 }
 
 impl TopicIds {
@@ -78,8 +78,8 @@ impl TopicIds {
     }
 
     /// Returns the names that have two ids. A request has one id for a name, so an offset of the deleted topic could reach the new one.
-    pub(crate) fn ambiguous<'a>(topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>) -> SortedSet<Arc<str>> {
-        let mut ids = SortedMap::new();
+    pub(crate) fn ambiguous<'a>(topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>) -> BTreeSet<Arc<str>> {
+        let mut ids = BTreeMap::new();
         let known = topics.filter(|(_, id)| !id.is_zero());
         let differing = known.filter(|(name, id)| ids.insert(*name, *id).is_some_and(|other| other != *id));
         differing.map(|(name, _)| Arc::clone(name)).collect()
@@ -214,7 +214,7 @@ impl OutboundRequest for FetchOffsets {
 }
 
 /// The coordinator's result for each partition of a group. `None` if there is no committed offset.
-pub(crate) type FetchedOffsets = SortedMap<TopicPartition, Result<Option<OffsetAndMetadata>, ErrorCode>>;
+pub(crate) type FetchedOffsets = BTreeMap<TopicPartition, Result<Option<OffsetAndMetadata>, ErrorCode>>;
 
 /// Reads the partitions of one topic. They have the same fields in all versions, but two types.
 macro_rules! offsets_of_topic {

@@ -1,5 +1,6 @@
 //! [`DiskFaults`]: makes the disk of a running broker full, slow or unable to sync.
 
+use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +10,6 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem};
-use milena_collections::SortedMap;
 
 /// Switches for faults of a disk. Clones share them.
 ///
@@ -24,7 +24,7 @@ struct FreeSpace {
     /// Bytes that were deleted since the disk became full, minus bytes written since.
     bytes: u64,
     /// Sizes of allocated files. The files themselves are empty in memory.
-    allocated: SortedMap<PathBuf, u64>,
+    allocated: BTreeMap<PathBuf, u64>,
 }
 
 #[derive(Debug, Default)]

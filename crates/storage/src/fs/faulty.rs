@@ -1,5 +1,6 @@
 //! [`FaultyFileSystem`]: injects disk faults, and loses unsynced data on a power cut.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -10,7 +11,6 @@ use parking_lot::Mutex;
 
 use super::memory::{join, not_found};
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, os, read_up_to};
-use milena_collections::{SortedMap, SortedSet};
 
 /// An operation, for the callback of [`FaultyFileSystem::on_operation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl FaultyFileSystem {
         for operation in pending.into_iter().take(surviving) {
             state.durable.apply(&operation);
         }
-        let mut contents = SortedMap::new();
+        let mut contents = BTreeMap::new();
         for (path, id) in &state.durable.files {
             let Some(tracked) = state.contents.get(id) else { continue };
             if path
@@ -164,7 +164,7 @@ impl FaultyFileSystem {
     }
 
     /// Makes the wrapped file system contain exactly `contents`.
-    fn rewrite(&self, state: &DiskState, contents: &SortedMap<PathBuf, Vec<u8>>) -> io::Result<()> {
+    fn rewrite(&self, state: &DiskState, contents: &BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
         for path in state.live.files.keys() {
             ignore_missing(self.inner.remove_file(path))?;
         }
@@ -479,7 +479,7 @@ struct DiskState {
     hook: Option<Hook>,
     generation: u64,
     next_id: FileId,
-    contents: SortedMap<FileId, Tracked>,
+    contents: BTreeMap<FileId, Tracked>,
     live: Namespace,
     durable: Namespace,
     /// Directory changes that are not synced yet, oldest first.
@@ -510,8 +510,8 @@ struct Tracked {
 
 #[derive(Debug, Default)]
 struct Namespace {
-    files: SortedMap<PathBuf, FileId>,
-    dirs: SortedSet<PathBuf>,
+    files: BTreeMap<PathBuf, FileId>,
+    dirs: BTreeSet<PathBuf>,
 }
 
 impl Namespace {

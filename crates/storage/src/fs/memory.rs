@@ -1,5 +1,6 @@
 //! [`MemoryFileSystem`]: a disk in memory, for tests and short-lived clusters.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IoSlice};
 use std::path::{Component, Path, PathBuf};
@@ -8,7 +9,6 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 
 use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile};
-use milena_collections::{SortedMap, SortedSet};
 
 /// Files in memory. Clones share them.
 ///
@@ -23,10 +23,10 @@ pub struct MemoryFileSystem {
 struct Names {
     /// The directory of the empty path and of `/`.
     root: Directory,
-    locked: SortedSet<PathBuf>,
+    locked: BTreeSet<PathBuf>,
 }
 
-type Directory = SortedMap<OsString, MemoryNode>;
+type Directory = BTreeMap<OsString, MemoryNode>;
 
 #[derive(Debug)]
 enum MemoryNode {

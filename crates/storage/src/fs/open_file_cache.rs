@@ -18,6 +18,7 @@
 //! [`FsyncPolicy::EveryBatch`](crate::FsyncPolicy::EveryBatch) is not affected, because it syncs each batch right after the write. The
 //! other policies guarantee nothing for the time between write and sync, and recovery checks the CRC of each batch.
 
+use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,6 @@ use super::memory::join;
 use super::{
     DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, is_out_of_descriptors,
 };
-use milena_collections::SortedMap;
 
 /// Limits the open files of all file systems that it wraps. Clones share the limit.
 #[derive(Debug, Clone)]
@@ -217,7 +217,7 @@ struct CachedFiles {
 ///
 /// Lock order: a slot's state, then the paths. The callers do not open, rename and delete the same path at the same time.
 #[derive(Debug, Default)]
-struct OpenPaths(Mutex<SortedMap<PathBuf, Vec<Arc<RingSlot>>>>);
+struct OpenPaths(Mutex<BTreeMap<PathBuf, Vec<Arc<RingSlot>>>>);
 
 impl OpenPaths {
     fn insert(&self, path: &Path, slot: &Arc<RingSlot>) {

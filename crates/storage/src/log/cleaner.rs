@@ -14,7 +14,7 @@
 //!
 //! The log is locked only to read and to change its list of segments. Reads and appends continue during a pass.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::IoSlice;
 use std::path::PathBuf;
@@ -30,7 +30,6 @@ use crate::error::Result;
 use crate::fs::SharedFileSystem;
 use crate::segment::{LogSegment, remove_files};
 use crate::transaction_index::AbortedTxn;
-use milena_collections::{SortedMap, SortedSet};
 
 /// Size of one write.
 const CHUNK_BYTES: usize = 1024 * 1024;
@@ -59,7 +58,7 @@ pub struct CompactionPass {
     /// The last offset in the map.
     latest_offset: i64,
     /// The last offset of each producer's last batch, or of the marker that began its epoch.
-    last_offsets_of_producers: SortedMap<i64, i64>,
+    last_offsets_of_producers: BTreeMap<i64, i64>,
     transactions: CleanedTransactions,
     truncations: u64,
 }
@@ -387,15 +386,15 @@ fn group_segments_by_size(segments: Vec<Arc<LogSegment>>, config: &LogConfig) ->
 #[derive(Debug)]
 pub(super) struct CleanedTransactions {
     /// By producer id and offset of the marker.
-    aborted: SortedMap<(i64, i64), AbortedTxn>,
+    aborted: BTreeMap<(i64, i64), AbortedTxn>,
     /// The producers of which the pass has kept a batch since their last marker.
-    with_batches: SortedSet<i64>,
+    with_batches: BTreeSet<i64>,
 }
 
 impl CleanedTransactions {
     pub(super) fn new(aborted: Vec<AbortedTxn>) -> Self {
         let aborted = aborted.into_iter().map(|entry| ((entry.producer_id, entry.last_offset), entry));
-        Self { aborted: aborted.collect(), with_batches: SortedSet::new() }
+        Self { aborted: aborted.collect(), with_batches: BTreeSet::new() }
     }
 
     /// Returns the aborted transaction that a batch or a marker belongs to.
@@ -514,7 +513,7 @@ mod tests {
         }
         assert!(passes > 3, "{passes}");
         let active = log.active.base_offset();
-        let mut last = SortedMap::new();
+        let mut last = BTreeMap::new();
         for segment in log.shared.segments().iter() {
             let mut scanner = segment.scan_from(segment.base_offset()).unwrap();
             while let Some(scanned) = scanner.next().unwrap() {

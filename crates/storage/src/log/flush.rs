@@ -1,10 +1,9 @@
 //! Flushing a log to disk, with or without a lock on it during the sync.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-
-use milena_collections::SortedSet;
 
 use super::Log;
 use crate::config::FsyncPolicy;
@@ -223,7 +222,7 @@ impl Log {
         }
         let is_short = is_one_of_many && self.active.size() <= SHORT_SEGMENT_BYTES;
         let base = self.active.base_offset();
-        let snapshots = if is_short && base == 0 { SortedSet::new() } else { self.snapshot_offsets()? };
+        let snapshots = if is_short && base == 0 { BTreeSet::new() } else { self.snapshot_offsets()? };
         let is_replayed = is_short && (base == 0 || snapshots.contains(&base));
         let stage = || {
             stage_snapshot(&*self.fs, &segment_file(&self.dir, end, SNAPSHOT_SUFFIX), &self.producer_state)

@@ -8,7 +8,7 @@ mod open;
 mod reader;
 mod validate;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -25,7 +25,6 @@ use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::producer_state::{CompletedTxn, ProducerStateManager};
 use crate::segment::{LogSegment, RollParams};
-use milena_collections::SortedSet;
 
 pub use self::append::LogAppendInfo;
 pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};
@@ -388,7 +387,7 @@ pub(super) struct UnstableTransactions {
 #[derive(Debug, Default)]
 struct UnstableOffsets {
     /// Of open and of unreplicated transactions.
-    first_offsets: SortedSet<i64>,
+    first_offsets: BTreeSet<i64>,
     /// In the order of their markers.
     unreplicated: VecDeque<CompletedTxn>,
 }
@@ -402,7 +401,7 @@ impl UnstableTransactions {
         self.change(|offsets| offsets.unreplicated.push_back(transaction));
     }
 
-    pub(super) fn replace(&self, open: &SortedSet<i64>, unreplicated: VecDeque<CompletedTxn>) {
+    pub(super) fn replace(&self, open: &BTreeSet<i64>, unreplicated: VecDeque<CompletedTxn>) {
         let first_offsets =
             unreplicated.iter().map(|ended| ended.first_offset).chain(open.iter().copied()).collect();
         self.change(|offsets| *offsets = UnstableOffsets { first_offsets, unreplicated });

@@ -1,6 +1,6 @@
 //! Opening a log: recovers it, unless it was closed properly.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +24,6 @@ use crate::segment::{
     HAS_ABORTS_SUFFIX, INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file,
     remove_files, segment_file,
 };
-use milena_collections::SortedSet;
 
 /// Size of the log's end that is read for producers' recent batches, because a snapshot contains only the last batch of each. Enough for
 /// five batches of 1 MiB and some of other producers.
@@ -129,7 +128,7 @@ impl Log {
     fn finish_open(
         &mut self,
         recovered: &[Arc<LogSegment>],
-        snapshots: SortedSet<i64>,
+        snapshots: BTreeSet<i64>,
         high_watermark: i64,
         damaged_from: Option<i64>,
         now_ms: i64,
@@ -165,7 +164,7 @@ impl Log {
     /// segment whose transaction index must be rebuilt in any case.
     pub(super) fn rebuild_producer_state(
         &mut self,
-        mut snapshots: SortedSet<i64>,
+        mut snapshots: BTreeSet<i64>,
         markers_from: i64,
         damaged_from: Option<i64>,
     ) -> Result<()> {
@@ -230,7 +229,7 @@ impl Log {
     }
 
     /// Loads the newest valid snapshot up to the log end offset. Deletes corrupt snapshots and those after the log end offset.
-    fn newest_snapshot(&self, snapshots: &SortedSet<i64>) -> Result<(ProducerStateManager, i64)> {
+    fn newest_snapshot(&self, snapshots: &BTreeSet<i64>) -> Result<(ProducerStateManager, i64)> {
         for &offset in snapshots.iter().rev() {
             let path = segment_file(&self.dir, offset, SNAPSHOT_SUFFIX);
             if offset <= self.log_end_offset() {
@@ -249,7 +248,7 @@ impl Log {
     }
 
     /// Offsets of all existing snapshots, sorted.
-    pub(super) fn snapshot_offsets(&self) -> Result<SortedSet<i64>> {
+    pub(super) fn snapshot_offsets(&self) -> Result<BTreeSet<i64>> {
         Ok(offsets_in_names(&self.fs.list(&self.dir).at(&self.dir)?, SNAPSHOT_SUFFIX))
     }
 }
@@ -331,11 +330,11 @@ struct OpenedSegments {
 
 /// The files in a log's directory, by the offsets in their names.
 struct LogFiles {
-    segments: SortedSet<i64>,
-    offset_indexes: SortedSet<i64>,
-    txn_indexes: SortedSet<i64>,
-    with_aborts: SortedSet<i64>,
-    snapshots: SortedSet<i64>,
+    segments: BTreeSet<i64>,
+    offset_indexes: BTreeSet<i64>,
+    txn_indexes: BTreeSet<i64>,
+    with_aborts: BTreeSet<i64>,
+    snapshots: BTreeSet<i64>,
     start_marker: Option<i64>,
 }
 
@@ -402,7 +401,7 @@ impl LogFiles {
     }
 }
 
-fn offsets_in_names(entries: &[DirEntry], suffix: &str) -> SortedSet<i64> {
+fn offsets_in_names(entries: &[DirEntry], suffix: &str) -> BTreeSet<i64> {
     let files = entries.iter().filter(|entry| !entry.is_dir);
     let parsed = files.filter_map(|entry| parse_segment_file(&entry.name));
     parsed.filter(|(_, found)| *found == suffix).map(|(offset, _)| offset).collect()
@@ -411,7 +410,7 @@ fn offsets_in_names(entries: &[DirEntry], suffix: &str) -> SortedSet<i64> {
 fn open_segments(
     fs: &SharedFileSystem,
     dir: &Path,
-    bases: SortedSet<i64>,
+    bases: BTreeSet<i64>,
     options: &LogOptions,
     epochs: &mut LeaderEpochFileCache,
     now_ms: i64,

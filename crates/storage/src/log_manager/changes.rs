@@ -1,5 +1,6 @@
 //! Creates and deletes logs, with one sync for all logs of a request.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,7 +12,6 @@ use crate::config::LogConfig;
 use crate::error::{IoContext, Result, StorageError};
 use crate::log::{Log, LogOptions};
 use crate::topic_partition::is_valid_topic_name;
-use milena_collections::{SortedMap, SortedSet};
 
 /// A thread is worth its start if it creates this many logs.
 const LOGS_PER_THREAD: usize = 64;
@@ -37,7 +37,7 @@ impl LogManager {
         config: LogConfig,
         now_ms: i64,
     ) -> Result<Arc<LogHandle>> {
-        let wanted = SortedMap::from([(topic_partition.clone(), NewLog { topic_id, config })]);
+        let wanted = BTreeMap::from([(topic_partition.clone(), NewLog { topic_id, config })]);
         let none = || Err(StorageError::InvalidState(format!("no result for {topic_partition}")));
         self.get_or_create_all(wanted, now_ms).remove(topic_partition).unwrap_or_else(none)
     }
@@ -45,9 +45,9 @@ impl LogManager {
     /// Like [`get_or_create`](Self::get_or_create), for many partitions with one sync.
     pub fn get_or_create_all(
         &self,
-        wanted: SortedMap<TopicPartition, NewLog>,
+        wanted: BTreeMap<TopicPartition, NewLog>,
         now_ms: i64,
-    ) -> SortedMap<TopicPartition, Result<Arc<LogHandle>>> {
+    ) -> BTreeMap<TopicPartition, Result<Arc<LogHandle>>> {
         // Keep the lock until the end, so that two callers do not create the same log.
         let mut topic_ids = self.topic_ids.lock();
         let is_new = |name: &TopicPartition| self.get(name).is_none() && check_name(name).is_ok();
@@ -59,7 +59,7 @@ impl LogManager {
             Ok((name, opened))
         };
         let threads = self.options.recovery_threads.min(new.len() / LOGS_PER_THREAD);
-        let opened: SortedMap<_, _> =
+        let opened: BTreeMap<_, _> =
             in_parallel(wanted.into_iter().collect(), threads, open).into_iter().flatten().collect();
         let mut logs = self.logs.write();
         for handle in opened.values().flatten() {
@@ -106,12 +106,12 @@ impl LogManager {
     /// Storage errors.
     pub fn delete(&self, topic_partition: &TopicPartition) -> Result<bool> {
         let existed = self.get(topic_partition).is_some();
-        let mut failures = self.delete_all(&SortedSet::from([topic_partition.clone()]));
+        let mut failures = self.delete_all(&BTreeSet::from([topic_partition.clone()]));
         failures.pop().map_or(Ok(existed), |(_, error)| Err(error))
     }
 
     /// Deletes the logs of partitions, if they exist, with one sync. Returns those that could not be deleted.
-    pub fn delete_all(&self, names: &SortedSet<TopicPartition>) -> Vec<(TopicPartition, StorageError)> {
+    pub fn delete_all(&self, names: &BTreeSet<TopicPartition>) -> Vec<(TopicPartition, StorageError)> {
         let _deletion_lock = self.deletion_lock.lock();
         let removed: Vec<_> = {
             let mut logs = self.logs.write();

@@ -1,5 +1,6 @@
 //! [`TopicIdJournal`]: stores the topic ids of new logs, with one sync for all logs of a request.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -9,7 +10,6 @@ use milena_protocol::Uuid;
 use crate::TopicPartition;
 use crate::error::{IoContext, Result};
 use crate::fs::{OpenMode, SharedFileSystem, read_file, write_file_atomically};
-use milena_collections::SortedMap;
 
 const JOURNAL_FILE: &str = "topic-id-journal";
 /// Enough for a million partitions with long names.
@@ -27,7 +27,7 @@ const MAX_STALE_LINES: usize = 1_000;
 pub(super) struct TopicIdJournal {
     fs: SharedFileSystem,
     path: PathBuf,
-    ids: SortedMap<TopicPartition, Uuid>,
+    ids: BTreeMap<TopicPartition, Uuid>,
     lines: usize,
 }
 

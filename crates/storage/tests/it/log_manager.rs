@@ -1,10 +1,10 @@
 //! The log directory: file names, formats, locks and restarts.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use milena_storage::checkpoint::MetaProperties;
 use milena_storage::fs::{
@@ -70,7 +70,7 @@ fn log_30_files_have_the_names_and_formats_of_kafka() {
     fill(&manager, 2);
     let first = manager.get(&TopicPartition::new("orders.v-1", 0)).unwrap();
     first.log().lock().delete_records(2, 3).unwrap();
-    let high_watermarks = SortedMap::from([(TopicPartition::new("orders.v-1", 1), 3)]);
+    let high_watermarks = BTreeMap::from([(TopicPartition::new("orders.v-1", 1), 3)]);
     manager.checkpoint_high_watermarks(&high_watermarks).unwrap();
     manager.shutdown().unwrap();
 
@@ -140,14 +140,14 @@ fn logs_are_opened_on_all_recovery_threads() {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
     let fs: SharedFileSystem = Arc::new(disk.clone());
     fill(&manager(&fs, Path::new("data")).unwrap(), 12);
-    let threads = Arc::new(Mutex::new(SortedSet::new()));
+    let threads = Arc::new(Mutex::new(BTreeSet::new()));
     let (seen, all_threads_started) = (Arc::clone(&threads), Condvar::new());
     disk.on_operation(move |_, path| {
         if path.ends_with("00000000000000000000.log") {
             let mut seen = seen.lock().unwrap();
             if seen.insert(format!("{:?}", std::thread::current().id())) {
                 all_threads_started.notify_all();
-                let too_few = |seen: &mut SortedSet<String>| seen.len() < 3;
+                let too_few = |seen: &mut BTreeSet<String>| seen.len() < 3;
                 drop(all_threads_started.wait_timeout_while(seen, Duration::from_secs(60), too_few).unwrap());
             }
         }

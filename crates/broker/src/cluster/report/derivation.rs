@@ -1,6 +1,6 @@
 //! [`derive_report`]: the pure function from the facts to the report.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::facts::{Facts, count_of, seconds};
 use super::types::{
@@ -82,7 +82,7 @@ fn summarize(facts: &Facts) -> (Vec<ClientSummary>, Timeline) {
     let journal = &facts.journal;
     let step_ms = (journal.now / MAX_STEPS / MIN_STEP_MS + 1) * MIN_STEP_MS;
     let step_of = |at: u64| usize::try_from(at.min(journal.now) / step_ms).unwrap_or(0);
-    let mut clients = SortedMap::<ClientIndex, (ClientSummary, ClientRate)>::new();
+    let mut clients = BTreeMap::<ClientIndex, (ClientSummary, ClientRate)>::new();
     for event in &journal.events {
         let (Some(client), Deed::Append(_) | Deed::Fetch(_) | Deed::Commit(_)) = (event.client, &event.deed)
         else {
@@ -116,7 +116,7 @@ fn summarize(facts: &Facts) -> (Vec<ClientSummary>, Timeline) {
         from_ms: fault.from,
         to_ms: fault.to,
     });
-    let mut current = SortedMap::new();
+    let mut current = BTreeMap::new();
     let leaders = journal.leaders.iter().filter_map(|seen| {
         let topic = &facts.logs.get(&seen.partition)?.topic;
         let is_new = current.insert(seen.partition, seen.leader) != Some(seen.leader);
@@ -127,6 +127,6 @@ fn summarize(facts: &Facts) -> (Vec<ClientSummary>, Timeline) {
             leader: seen.leader,
         })
     });
-    let (clients, rates) = clients.into_iter().map(|(_, client)| client).unzip();
+    let (clients, rates) = clients.into_values().unzip();
     (clients, Timeline { step_ms, faults: faults.collect(), leaders: leaders.collect(), rates })
 }

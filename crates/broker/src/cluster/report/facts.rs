@@ -1,9 +1,8 @@
 //! [`Facts`]: all that findings are derived from, and the parts that all findings share.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
-
-use milena_collections::SortedMap;
 
 use super::advice::{Remedy, advice};
 use super::logs::LogSummary;
@@ -36,7 +35,7 @@ pub(super) struct Expectations {
 pub(super) struct Facts {
     pub(super) journal: JournalCopy,
     /// Lacks the partitions of deleted topics, and those that could not be read.
-    pub(super) logs: SortedMap<JournalPartition, LogSummary>,
+    pub(super) logs: BTreeMap<JournalPartition, LogSummary>,
     pub(super) scenarios: Vec<PlayedScenario>,
     pub(super) expected: Expectations,
 }

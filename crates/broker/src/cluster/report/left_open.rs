@@ -1,8 +1,6 @@
 //! Finds transactions that blocked readers, and members that ended without leaving.
 
-use std::collections::HashMap;
-
-use milena_collections::SortedMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::advice::Remedy;
 use super::facts::{Facts, name_places, seconds};
@@ -23,7 +21,7 @@ pub(super) fn transactions(facts: &Facts) -> Vec<Finding> {
             ended_at.insert(producer_id, event.at);
         }
     }
-    let mut found = SortedMap::<ClientIndex, (Millis, bool, Vec<Evidence>)>::new();
+    let mut found = BTreeMap::<ClientIndex, (Millis, bool, Vec<Evidence>)>::new();
     for (partition, log) in &facts.logs {
         for txn in log.transactions.iter().filter(|txn| !matches!(txn.end, Some((true, _)))) {
             let Some(first) = appends.get(&(*partition, txn.offsets.start)) else { continue };
@@ -93,7 +91,7 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
         let is_gone = member.has_hung_up && (has_ended || expired_at.is_some());
         member.must_leave && is_gone && is_unhindered && !journal.members.iter().any(is_successor)
     };
-    let found: SortedMap<_, _> = journal
+    let found: BTreeMap<_, _> = journal
         .members
         .iter()
         .filter(has_not_left)

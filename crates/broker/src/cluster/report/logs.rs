@@ -1,11 +1,11 @@
 //! [`LogSummary`]: what a partition has in the end. The report compares the journal with it.
 
+use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::ops::Range;
 
 use bytes::Bytes;
 use foldhash::quality::FixedState;
-use milena_collections::SortedMap;
 use milena_protocol::records::ControlType;
 
 use crate::cluster::records::{MAX_BATCH_INFLATED, ReadResult, read_batches};
@@ -58,7 +58,7 @@ impl LogSummary {
     pub(super) fn read(view: &PartitionView<'_>, with_records: bool) -> ReadResult<Self> {
         let offsets = view.log.log_start_offset()..view.log.log_end_offset();
         let mut log = Self { offsets: offsets.clone(), ..Self::default() };
-        let mut open = SortedMap::<i64, usize>::new();
+        let mut open = BTreeMap::<i64, usize>::new();
         read_batches(view, offsets, &mut |batch| {
             let header = batch.header();
             if batch.is_control() {

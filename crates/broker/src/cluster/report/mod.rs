@@ -16,10 +16,10 @@ mod types;
 mod unfinished;
 mod writes;
 
+use std::collections::BTreeSet;
 use std::future::IntoFuture;
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 
 use self::derivation::derive_report;
@@ -109,7 +109,7 @@ impl ReportRequest<'_> {
             Deed::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
             _ => None,
         });
-        let with_retries: SortedSet<Uuid> = unacknowledged.collect();
+        let with_retries: BTreeSet<Uuid> = unacknowledged.collect();
         let scenarios = cluster.plays.played.lock().clone();
         let (mut facts, mut gaps) = (Facts { journal, scenarios, expected, ..Facts::default() }, Vec::new());
         let (state, mut has_waited) = (cluster.registry.cluster_state(), false);

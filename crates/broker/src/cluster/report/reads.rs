@@ -1,10 +1,9 @@
 //! The findings about consumers: skipped records, and keys that are missing or repeated in the output.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 
 use super::advice::Remedy;
 use super::facts::{Facts, count_of, join_places, name_places};
@@ -25,15 +24,15 @@ fn commits(facts: &Facts) -> impl Iterator<Item = (&JournalEvent, &SeenCommit)> 
 
 /// Finds committed data records that a commit has passed, and that no client was sent.
 pub(super) fn skipped(facts: &Facts) -> Vec<Finding> {
-    let mut fetches = SortedMap::<JournalPartition, Fetches<'_>>::new();
+    let mut fetches = BTreeMap::<JournalPartition, Fetches<'_>>::new();
     for (event, fetch) in facts.fetches() {
         fetches.entry(fetch.partition).or_default().push((event, fetch));
     }
-    let mut groups = SortedMap::<(&str, JournalPartition), Commits<'_>>::new();
+    let mut groups = BTreeMap::<(&str, JournalPartition), Commits<'_>>::new();
     for (event, commit) in commits(facts) {
         groups.entry((&commit.group, commit.partition)).or_default().push((event, commit));
     }
-    let mut found = SortedMap::<(&str, ClientIndex, bool), (u64, Vec<Evidence>)>::new();
+    let mut found = BTreeMap::<(&str, ClientIndex, bool), (u64, Vec<Evidence>)>::new();
     for ((group, partition), commits) in &groups {
         let (Some(log), Some(fetches)) = (facts.logs.get(partition), fetches.get(partition)) else {
             continue;
@@ -81,7 +80,7 @@ fn skips(facts: &Facts, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_
     // A fetch does not name its group.
     let members =
         facts.journal.members.iter().filter(|member| member.group == group).map(|member| member.client);
-    let clients: SortedSet<ClientIndex> =
+    let clients: BTreeSet<ClientIndex> =
         members.chain(commits.iter().filter_map(|(event, _)| event.client)).collect();
     let own: Fetches<'_> = fetches
         .iter()
@@ -89,7 +88,7 @@ fn skips(facts: &Facts, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_
         .copied()
         .collect();
     let Some((first_event, first_fetch)) = own.first() else { return Vec::new() };
-    let readers: SortedSet<_> = own.iter().map(|(event, _)| event.client).collect();
+    let readers: BTreeSet<_> = own.iter().map(|(event, _)| event.client).collect();
     let (commits, resets): (Commits<'_>, Commits<'_>) = commits
         .iter()
         .filter(|(event, _)| event.at >= first_event.at)
@@ -254,7 +253,7 @@ pub(super) fn compare_keys(
 
 /// The number of these records that no fetch has returned, although one began at a later offset.
 fn count_jumped(facts: &Facts, records: &[(JournalPartition, i64)]) -> usize {
-    let mut fetches = SortedMap::<JournalPartition, Fetches<'_>>::new();
+    let mut fetches = BTreeMap::<JournalPartition, Fetches<'_>>::new();
     for (event, fetch) in facts.fetches() {
         fetches.entry(fetch.partition).or_default().push((event, fetch));
     }
@@ -262,7 +261,7 @@ fn count_jumped(facts: &Facts, records: &[(JournalPartition, i64)]) -> usize {
         let furthest = fetches.iter().map(|(_, fetch)| fetch.from).max().unwrap_or(0);
         (*partition, unsent(0..furthest, fetches))
     };
-    let gaps: SortedMap<_, _> = fetches.iter().map(gaps_of).collect();
+    let gaps: BTreeMap<_, _> = fetches.iter().map(gaps_of).collect();
     let is_in_gap = |(partition, offset): &&(JournalPartition, i64)| {
         gaps.get(partition).is_some_and(|gaps| gaps.iter().any(|gap| gap.contains(offset)))
     };
@@ -285,7 +284,7 @@ fn explain_missing(
         );
         return finding.probably(cause).mended_by(Remedy::OffsetReset);
     }
-    let committed: SortedMap<_, _> =
+    let committed: BTreeMap<_, _> =
         commits(facts).map(|(_, commit)| (commit.partition, commit.offset)).collect();
     let passed = missing.iter().filter(|(partition, offset)| committed.get(partition) > Some(offset)).count();
     if passed == 0 {

@@ -4,10 +4,9 @@
 //! fault, and be much longer than the client's pauses without faults. The time in which the cluster could not serve it does not count,
 //! nor the time that a slow reader needs for the records that it has.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 
 use super::advice::Remedy;
@@ -87,7 +86,7 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
     let limit = facts.expected.max_stall.map(to_millis);
     let floor = limit.map_or(MIN_STALL, |limit| limit.saturating_add(1).min(MIN_STALL));
     let mut usual = HashMap::<(ClientIndex, Measure), (u32, Millis)>::new();
-    let mut stalls = SortedMap::<(ClientIndex, Measure), Vec<Stall>>::new();
+    let mut stalls = BTreeMap::<(ClientIndex, Measure), Vec<Stall>>::new();
     let pauses = pauses(facts);
     let mut busy = HashMap::<ClientIndex, Vec<Range<Millis>>>::new();
     for &pause in &pauses {
@@ -174,7 +173,7 @@ fn busy_times(facts: &Facts, pauses: &[Pause], client: ClientIndex) -> Vec<Range
 }
 
 fn pauses(facts: &Facts) -> Vec<Pause> {
-    let mut appended = HashMap::<JournalPartition, SortedMap<i64, Millis>>::new();
+    let mut appended = HashMap::<JournalPartition, BTreeMap<i64, Millis>>::new();
     let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
     let mut last_sent = HashMap::<(ClientIndex, JournalPartition), u64>::new();
     let mut pauses = Vec::new();
@@ -286,7 +285,7 @@ fn has_moved(facts: &Facts, pause: &Pause) -> bool {
 }
 
 fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
-    let mut worst = SortedMap::<JournalPartition, Stall>::new();
+    let mut worst = BTreeMap::<JournalPartition, Stall>::new();
     for stall in stalls {
         let known = worst.entry(stall.pause.partition).or_insert(*stall);
         if stall.length() > known.length() {

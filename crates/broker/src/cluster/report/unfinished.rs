@@ -2,7 +2,7 @@
 //!
 //! Many libraries fetch in the background, also while the program hangs. So only commits and writes show that it works.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::facts::{Facts, count_of, join_places, name_places};
 use super::types::{Finding, FindingKind};
@@ -34,7 +34,7 @@ pub(super) fn unfinished(facts: &Facts) -> Vec<Finding> {
 }
 
 fn stopped_commits(facts: &Facts, topic: &str, healed_at: Millis) -> Option<Finding> {
-    let (mut partitions, mut last) = (SortedMap::<JournalPartition, CommitProgress>::new(), None);
+    let (mut partitions, mut last) = (BTreeMap::<JournalPartition, CommitProgress>::new(), None);
     for event in &facts.journal.events {
         match &event.deed {
             Deed::Fetch(fetch) if facts.logs.get(&fetch.partition).is_some_and(|log| log.topic == topic) => {
@@ -94,9 +94,9 @@ fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
     if stopped_at > healed_at {
         return None;
     }
-    let mut positions = SortedMap::<JournalPartition, i64>::new();
+    let mut positions = BTreeMap::<JournalPartition, i64>::new();
     // For each input, the new records that were sent up to the last write, and after it.
-    let mut sent: SortedMap<&str, (u64, u64)> =
+    let mut sent: BTreeMap<&str, (u64, u64)> =
         facts.expected.handled.iter().map(|topic| (topic.as_str(), (0, 0))).collect();
     // These count only the time before the first fault.
     let (mut writes, mut step, mut since_write) = (0, 0, 0);

@@ -1,8 +1,6 @@
 //! The findings about producers: lost records, and records that were written twice.
 
-use std::collections::{HashMap, VecDeque};
-
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use super::advice::Remedy;
 use super::facts::{Facts, count_of, join_places, name_places};
@@ -14,13 +12,13 @@ use crate::faults::journal::{ClientIndex, Deed, JournalEvent, ResponseFate, Seen
 struct Loss {
     records: u64,
     places: Vec<Evidence>,
-    brokers: SortedSet<i32>,
+    brokers: BTreeSet<i32>,
 }
 
 /// Finds records that were acknowledged, or received with acks=0, and that the leader does not have.
 pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
-    let mut losses = SortedMap::<(ClientIndex, i16), Loss>::new();
-    let last_election: SortedMap<_, _> =
+    let mut losses = BTreeMap::<(ClientIndex, i16), Loss>::new();
+    let last_election: BTreeMap<_, _> =
         facts.journal.leaders.iter().map(|seen| (seen.partition, seen.at)).collect();
     let mut unknown = 0;
     for event in &facts.journal.events {
@@ -92,7 +90,7 @@ struct Written<'a> {
 ///
 /// A retry can have other batches, timestamps and partitions, so records are compared by their content.
 pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
-    let acknowledged: SortedSet<_> = facts
+    let acknowledged: BTreeSet<_> = facts
         .appends()
         .filter(|(_, append)| append.is_duplicate && append.is_acknowledged())
         .map(|(_, append)| (append.partition, *append.offsets.start()))
@@ -112,7 +110,7 @@ pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
             copies.push(Written { event, append, record, is_in_doubt });
         }
     }
-    let mut repeated = SortedMap::<(ClientIndex, bool), Vec<Evidence>>::new();
+    let mut repeated = BTreeMap::<(ClientIndex, bool), Vec<Evidence>>::new();
     for ((client, ..), copies) in &by_content {
         for Written { event, append, record, .. } in retries(facts, copies) {
             let place = facts.place(append.partition, Some(record.offset..record.offset + 1), Some(event.at));

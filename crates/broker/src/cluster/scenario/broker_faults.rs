@@ -1,9 +1,9 @@
 //! The scenarios that take brokers away, or disturb their responses.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ApiKey;
 use milena_protocol::messages::MetadataRequest;
 use rand::seq::SliceRandom;
@@ -112,7 +112,7 @@ impl Stage<'_> {
     /// Keeps the new records of the written topics from the followers of `leader`. A cut of its network would also stop the commits and the
     /// input of the client, which would then have nothing to write.
     fn hold_replication(&self, leader: i32, work: &[Work]) -> FaultGuard {
-        let topics: SortedMap<_, _> =
+        let topics: BTreeMap<_, _> =
             work.iter().map(|work| (work.partition.topic, self.topic_of(work))).collect();
         let partitions: Vec<(String, i32)> = topics
             .values()

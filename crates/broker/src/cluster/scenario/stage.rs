@@ -1,8 +1,8 @@
 //! [`Stage`]: the steps that all scenarios share: wait for a client, choose a broker, wait until the client works again.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::{Instant, sleep};
@@ -144,7 +144,7 @@ impl Stage<'_> {
     }
 
     pub(super) fn choose<T: Clone + Ord>(&mut self, options: impl IntoIterator<Item = T>) -> Option<T> {
-        let options: Vec<T> = options.into_iter().collect::<SortedSet<T>>().into_iter().collect();
+        let options: Vec<T> = options.into_iter().collect::<BTreeSet<T>>().into_iter().collect();
         options.choose(&mut self.random).cloned()
     }
 

@@ -1,11 +1,11 @@
 //! [`ControllerChannelManager`]: a queue and a connection for each live broker.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use foldhash::HashMap;
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::LeaderAndIsrResponse;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -49,7 +49,7 @@ pub(super) struct ControllerChannelManager {
     events: Weak<dyn ControllerEvents>,
     gate: TaskGate,
     connector: BrokerConnector,
-    channels: SortedMap<i32, BrokerChannel>,
+    channels: BTreeMap<i32, BrokerChannel>,
 }
 
 /// The queue of a broker. It exists for one session of the broker, whose events limit its length.
@@ -73,11 +73,11 @@ impl ControllerChannelManager {
         gate: TaskGate,
         connector: BrokerConnector,
     ) -> Self {
-        Self { listener, events, gate, connector, channels: SortedMap::new() }
+        Self { listener, events, gate, connector, channels: BTreeMap::new() }
     }
 
     /// Opens channels to new brokers, and closes those to dead ones.
-    pub(super) fn brokers_changed(&mut self, brokers: &SortedMap<i32, RegisteredBroker>) {
+    pub(super) fn brokers_changed(&mut self, brokers: &BTreeMap<i32, RegisteredBroker>) {
         self.channels
             .retain(|id, channel| brokers.get(id).is_some_and(|broker| broker.epoch == channel.broker_epoch));
         for (id, broker) in brokers {

@@ -1,8 +1,7 @@
 //! Creates the requests for the changes of an event (Kafka: `ControllerBrokerRequestBatch`).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use milena_collections::SortedSet;
 
 use super::engine::{Batch, ControllerEngine, InFlightControlRequest, Partitions};
 use super::{ControlBody, ControlRequest, ControlStamp, Effect, RequestId};
@@ -75,7 +74,7 @@ impl ControllerEngine {
             })
             .collect();
         let leaders = topics.iter().flat_map(|topic| topic.partitions.iter().map(|(_, state)| state.leader));
-        let leaders: SortedSet<i32> = leaders.collect();
+        let leaders: BTreeSet<i32> = leaders.collect();
         let live_leaders = leaders.into_iter().filter_map(|id| self.live_leader(id)).collect();
         LeaderAndIsr { topics, live_leaders }
     }
@@ -124,7 +123,7 @@ impl ControllerEngine {
         &'a self,
         some: &'a Partitions,
         all: bool,
-    ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>, Option<&'a SortedSet<i32>>)> {
+    ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>, Option<&'a BTreeSet<i32>>)> {
         let every = self.state.topics.iter().filter(move |_| all).map(|(name, topic)| (name, topic, None));
         let some = some.iter().filter(move |_| !all).filter_map(|(name, numbers)| {
             let topic = self.state.topics.get(name)?;
@@ -141,7 +140,7 @@ impl ControllerEngine {
         self.state.deleting.iter().filter(move |(name, _)| all || batch.deleted.contains(*name))
     }
 
-    fn topic_update(&self, name: &str, topic: &TopicState, numbers: Option<&SortedSet<i32>>) -> TopicUpdate {
+    fn topic_update(&self, name: &str, topic: &TopicState, numbers: Option<&BTreeSet<i32>>) -> TopicUpdate {
         let partitions = (0i32..).zip(&topic.partitions);
         let partitions = partitions
             .filter(|(number, _)| numbers.is_none_or(|numbers| numbers.contains(number)))

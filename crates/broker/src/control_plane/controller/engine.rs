@@ -1,10 +1,8 @@
 //! [`ControllerEngine`]: the decisions of the controller, without clock, disk or network.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::{Effect, ElectionKind, RequestId};
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
@@ -47,9 +45,9 @@ pub(crate) struct ControllerEngine {
     pub(super) config: ControllerConfig,
     pub(super) state: Arc<ClusterState>,
     /// All live brokers, including those that are shutting down.
-    pub(super) live: SortedMap<i32, LiveBroker>,
+    pub(super) live: BTreeMap<i32, LiveBroker>,
     /// Requests to live brokers without a response.
-    pub(super) in_flight: SortedMap<RequestId, InFlightControlRequest>,
+    pub(super) in_flight: BTreeMap<RequestId, InFlightControlRequest>,
     pub(super) next_request: i64,
     pub(super) effects: VecDeque<Effect>,
     /// Collected changes, while [`batched`](Self::batched) runs.
@@ -68,7 +66,7 @@ pub(super) struct LiveBroker {
     /// Whether its log directory has failed.
     pub(super) log_dir_failed: bool,
     /// Partitions whose log it cannot use, by topic.
-    pub(super) offline: SortedMap<String, SortedSet<i32>>,
+    pub(super) offline: BTreeMap<String, BTreeSet<i32>>,
     pub(super) intact_logs: Arc<IntactLogs>,
     pub(super) leaderless_logs: Arc<LeaderlessLogs>,
 }
@@ -87,8 +85,8 @@ impl ControllerEngine {
         Self {
             config,
             state,
-            live: SortedMap::new(),
-            in_flight: SortedMap::new(),
+            live: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             next_request: 0,
             effects: VecDeque::new(),
             collected: None,
@@ -124,7 +122,7 @@ impl ControllerEngine {
     /// Applies the list of live brokers. A broker with a new epoch has restarted.
     ///
     /// Known brokers get the new list and the changes. New ones get everything, and for a new controller, all brokers are new.
-    pub(crate) fn handle_brokers(&mut self, registered: &SortedMap<i32, RegisteredBroker>) {
+    pub(crate) fn handle_brokers(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) {
         let is_elected_just_now = self.live.is_empty();
         let stays =
             |id: &i32, epoch: i64| registered.get(id).is_some_and(|registered| registered.epoch == epoch);
@@ -135,15 +133,15 @@ impl ControllerEngine {
         let failed = self.record_failed_log_dirs(registered);
         let has_reports = self.record_leaderless_logs(registered);
         if failed || self.live.len() < before {
-            self.update_partitions(&SortedSet::new(), SortedSet::new());
+            self.update_partitions(&BTreeSet::new(), BTreeSet::new());
         }
-        let joined: SortedSet<i32> =
+        let joined: BTreeSet<i32> =
             registered.keys().copied().filter(|id| !self.live.contains_key(id)).collect();
         if !joined.is_empty() {
             for id in &joined {
                 let RegisteredBroker { epoch, info, log_dir_failed, intact_logs, leaderless_logs } =
                     registered[id].clone();
-                let offline = SortedMap::new();
+                let offline = BTreeMap::new();
                 let broker = LiveBroker {
                     epoch,
                     info,
@@ -157,7 +155,7 @@ impl ControllerEngine {
             }
             // A broker that restarted while there was no controller has lost its roles, and needs a new leader epoch.
             let restarted =
-                if is_elected_just_now { self.restarted_without_controller() } else { SortedSet::new() };
+                if is_elected_just_now { self.restarted_without_controller() } else { BTreeSet::new() };
             self.update_partitions(&restarted, joined);
         }
         if has_reports {
@@ -169,7 +167,7 @@ impl ControllerEngine {
 
     /// Records newly failed log directories. Returns whether there are any. The replicas on such a broker are offline until it registers
     /// again (Kafka: `KafkaController.processLogDirEventNotification`).
-    fn record_failed_log_dirs(&mut self, registered: &SortedMap<i32, RegisteredBroker>) -> bool {
+    fn record_failed_log_dirs(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) -> bool {
         let mut any = false;
         for (id, broker) in self.live.iter_mut() {
             let has_failed = registered.get(id).is_some_and(|registered| registered.log_dir_failed);
@@ -180,7 +178,7 @@ impl ControllerEngine {
     }
 
     /// Records new reports about logs without a leader. Returns whether there are any.
-    fn record_leaderless_logs(&mut self, registered: &SortedMap<i32, RegisteredBroker>) -> bool {
+    fn record_leaderless_logs(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) -> bool {
         let mut any = false;
         for (id, broker) in self.live.iter_mut() {
             if let Some(registered) = registered.get(id) {
@@ -201,7 +199,7 @@ impl ControllerEngine {
             }
             // If the whole log directory has failed, failed partitions are not new information.
             if is_news && !broker.log_dir_failed {
-                self.update_partitions(&SortedSet::new(), SortedSet::new());
+                self.update_partitions(&BTreeSet::new(), BTreeSet::new());
             }
         }
         self.complete_deletions();
@@ -209,7 +207,7 @@ impl ControllerEngine {
 
     /// Checks all partitions: removes dead brokers, `restarted` ones and replicas that may have lost records from the ISRs, and elects
     /// missing leaders. Sends the changes to all brokers, and everything to the brokers in `joined`.
-    fn update_partitions(&mut self, restarted: &SortedSet<i32>, joined: SortedSet<i32>) {
+    fn update_partitions(&mut self, restarted: &BTreeSet<i32>, joined: BTreeSet<i32>) {
         let mut changes = Vec::new();
         for (name, topic) in &self.state.topics {
             let unclean = self.allows_unclean_election(topic);
@@ -233,7 +231,7 @@ impl ControllerEngine {
             let seen = state.broker_epochs.entry(*id).or_insert(broker.epoch);
             *seen = broker.epoch.max(*seen);
         }
-        let mut absent = SortedSet::new();
+        let mut absent = BTreeSet::new();
         for (name, number, next, has_new_epoch) in changes {
             if next.isr.is_empty() && has_new_epoch {
                 absent.extend(next.replicas.iter().copied().filter(|id| !self.is_online(*id, &name, number)));
@@ -255,7 +253,7 @@ impl ControllerEngine {
         (topic, number): (&str, i32),
         partition: &PartitionRegistration,
         unclean: bool,
-        restarted: &SortedSet<i32>,
+        restarted: &BTreeSet<i32>,
     ) -> Option<PartitionRegistration> {
         let online: Vec<i32> =
             partition.isr.iter().copied().filter(|id| self.is_online(*id, topic, number)).collect();
@@ -286,7 +284,7 @@ impl ControllerEngine {
     }
 
     /// The live brokers that have restarted since the previous controller saved its state.
-    fn restarted_without_controller(&self) -> SortedSet<i32> {
+    fn restarted_without_controller(&self) -> BTreeSet<i32> {
         let seen = &self.state.broker_epochs;
         let restarted = self.live.iter().filter(|(id, broker)| seen.get(id) != Some(&broker.epoch));
         restarted.map(|(id, _)| *id).collect()
@@ -371,25 +369,25 @@ fn last_in_sync(partition: &PartitionRegistration) -> Option<i32> {
 }
 
 /// Partition numbers by topic.
-pub(super) type Partitions = SortedMap<String, SortedSet<i32>>;
+pub(super) type Partitions = BTreeMap<String, BTreeSet<i32>>;
 
 /// The changes of one event. The engine's state already contains them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Batch {
     /// New brokers. They get all roles and all metadata.
-    pub(super) joined: SortedSet<i32>,
+    pub(super) joined: BTreeSet<i32>,
     /// Whether all brokers get the list of live brokers, even without another change.
     pub(super) brokers_changed: bool,
     /// Whether settings of a topic changed. Brokers read them from the saved state.
     pub(super) configs_changed: bool,
     /// Deleted topics.
-    pub(super) deleted: SortedSet<String>,
+    pub(super) deleted: BTreeSet<String>,
     /// Partitions whose changes go to their replicas and to all metadata caches.
     pub(super) changed: Partitions,
     /// Partitions whose changes go to all metadata caches. Contains `changed`.
     pub(super) announced: Partitions,
     /// Replicas that must be stopped, by broker.
-    pub(super) stopped: SortedMap<i32, SortedMap<String, Vec<StopReplicaPartition>>>,
+    pub(super) stopped: BTreeMap<i32, BTreeMap<String, Vec<StopReplicaPartition>>>,
 }
 
 impl Batch {

@@ -1,9 +1,9 @@
 //! Changes of leaders and in-sync replicas: AlterPartition, controlled shutdown, ElectLeaders, and the automatic leader rebalance (Kafka:
 //! `KafkaController.checkAndTriggerAutoLeaderRebalance`).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 
 use super::engine::{Batch, ControllerEngine};
@@ -264,7 +264,7 @@ impl ControllerEngine {
 
     /// The partitions without their preferred leader, for all live brokers above the allowed percentage.
     fn unbalanced(&self, percentage: u32) -> Vec<(String, i32)> {
-        let mut preferred: SortedMap<i32, (usize, Vec<(String, i32)>)> = SortedMap::new();
+        let mut preferred: BTreeMap<i32, (usize, Vec<(String, i32)>)> = BTreeMap::new();
         for (name, topic) in &self.state.topics {
             for (number, partition) in (0i32..).zip(&topic.partitions) {
                 let Some(first) = partition.replicas.first().filter(|id| self.is_alive(**id)) else {

@@ -3,7 +3,8 @@
 //! First, the new replicas are added and start to fetch. When all target replicas are in sync, one of them becomes the leader, and the old
 //! replicas are deleted. Both steps are saved, so a new controller can continue.
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::ErrorCode;
 
 use super::engine::{Batch, ControllerEngine};
@@ -23,7 +24,7 @@ impl ControllerEngine {
         wanted: Vec<(String, i32, Option<Vec<i32>>)>,
         keeps_factor: bool,
     ) -> Vec<Result<(), ControllerError>> {
-        let mut named = SortedSet::new();
+        let mut named = BTreeSet::new();
         let results = self.batched(|engine| {
             let start = |(topic, number, target): (String, i32, _)| {
                 // One batch cannot stop a replica and then add it again.
@@ -175,7 +176,7 @@ impl ControllerEngine {
         if target.is_empty() {
             return invalid("Replica assignment is empty.".to_owned());
         }
-        if target.iter().collect::<SortedSet<_>>().len() < target.len() {
+        if target.iter().collect::<BTreeSet<_>>().len() < target.len() {
             return invalid(format!("Replica assignment {target:?} contains a broker twice."));
         }
         match target.iter().find(|id| !self.is_alive(**id)) {

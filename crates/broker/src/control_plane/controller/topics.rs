@@ -1,9 +1,8 @@
 //! Creates, changes and deletes topics, and validates their names (Kafka: `org.apache.kafka.common.internals.Topic`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::{ErrorCode, Uuid};
 use milena_settings::form::list_items;
 use milena_storage::LogConfig;
@@ -174,7 +173,7 @@ impl ControllerEngine {
         };
         let id = topic.id;
         state.deleting.insert(name.clone(), topic);
-        self.commit(&Batch { deleted: SortedSet::from([name.clone()]), ..Batch::default() });
+        self.commit(&Batch { deleted: BTreeSet::from([name.clone()]), ..Batch::default() });
         Ok((name, id))
     }
 
@@ -322,7 +321,7 @@ impl ControllerEngine {
                     replicas.len()
                 ));
             }
-            let distinct: SortedSet<_> = replicas.iter().collect();
+            let distinct: BTreeSet<_> = replicas.iter().collect();
             if distinct.len() != replicas.len() {
                 return invalid(format!(
                     "The replicas {replicas:?} of partition {partition} contain a broker twice."
@@ -383,7 +382,7 @@ pub(crate) fn apply_config_changes(
     changes: Vec<ConfigChange>,
     default_list: impl Fn(&str) -> Option<String>,
 ) -> Result<BTreeMap<String, String>, ControllerError> {
-    let mut named = SortedSet::new();
+    let mut named = BTreeSet::new();
     for ConfigChange { name, op, value } in changes {
         if !named.insert(name.clone()) {
             return refuse(
@@ -417,7 +416,7 @@ pub(crate) fn apply_config_changes(
 
 /// Adds items to a list, or removes them.
 fn edit_list(current: &str, op: ConfigOp, edit: &str) -> String {
-    let mut skipped: SortedSet<_> = list_items(edit).filter(|_| op == ConfigOp::Subtract).collect();
+    let mut skipped: BTreeSet<_> = list_items(edit).filter(|_| op == ConfigOp::Subtract).collect();
     list_items(current)
         .chain(list_items(edit))
         .filter(|item| skipped.insert(*item))

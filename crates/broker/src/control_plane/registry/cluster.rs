@@ -1,11 +1,11 @@
 //! [`ClusterRegistry`]: the registry that the brokers of a process share, with its file.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -51,9 +51,9 @@ pub(crate) struct ClusterRegistry {
     /// The time of the last registration or heartbeat of any broker, since `started`.
     last_heartbeat_at: Mutex<Duration>,
     view: watch::Sender<RegistryView>,
-    config_listeners: Mutex<SortedMap<i32, ConfigListener>>,
+    config_listeners: Mutex<BTreeMap<i32, ConfigListener>>,
     /// The brokers that have registered since the cluster started, alive or not.
-    known_brokers: Mutex<SortedMap<i32, BrokerInfo>>,
+    known_brokers: Mutex<BTreeMap<i32, BrokerInfo>>,
     journal: OnceLock<Arc<Journal>>,
 }
 
@@ -177,7 +177,7 @@ impl ClusterRegistry {
     }
 
     /// The brokers that have registered since the cluster started, alive or not, by id.
-    pub(crate) fn known_brokers(&self) -> SortedMap<i32, BrokerInfo> {
+    pub(crate) fn known_brokers(&self) -> BTreeMap<i32, BrokerInfo> {
         self.known_brokers.lock().clone()
     }
 

@@ -1,10 +1,9 @@
 //! [`RegistryEngine`]: the sessions, the epochs and the cluster state.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-
-use milena_collections::SortedMap;
 
 use crate::cluster_state::ClusterState;
 use crate::configs::DynamicSettings;
@@ -92,7 +91,7 @@ pub struct ControllerInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RegistryView {
     /// The live brokers.
-    pub brokers: SortedMap<i32, RegisteredBroker>,
+    pub brokers: BTreeMap<i32, RegisteredBroker>,
     /// The controller, if there is one.
     pub controller: Option<ControllerInfo>,
 }
@@ -140,7 +139,7 @@ pub(crate) struct RegistryEngine {
     state: RegistryState,
     /// The epoch of the next registration. The epochs from this one to `state.next_broker_epoch` are reserved.
     next_broker_epoch: i64,
-    sessions: SortedMap<i32, Session>,
+    sessions: BTreeMap<i32, Session>,
     /// The controller. Its broker always has a session.
     controller: Option<ControllerInfo>,
     needs_persist: bool,
@@ -156,7 +155,7 @@ impl RegistryEngine {
     /// Creates a registry with this state, without live brokers.
     pub(crate) fn new(config: RegistryConfig, state: RegistryState) -> Self {
         let next_broker_epoch = state.next_broker_epoch;
-        let sessions = SortedMap::new();
+        let sessions = BTreeMap::new();
         Self { config, state, next_broker_epoch, sessions, controller: None, needs_persist: false }
     }
 

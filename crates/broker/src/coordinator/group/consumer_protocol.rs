@@ -1,7 +1,8 @@
 //! The subscriptions and assignments that consumers embed in the classic protocol (Kafka: `ConsumerProtocol`).
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use milena_collections::SortedSet;
 use milena_protocol::messages::ConsumerProtocolSubscription;
 use milena_protocol::{Decoder, Encoder, Message};
 
@@ -24,8 +25,8 @@ pub(super) fn decode_topics(subscription: &Bytes) -> Option<Vec<String>> {
 }
 
 /// Returns the topics of all these subscriptions; None if one is malformed.
-pub(super) fn topics_of<'a>(subscriptions: impl Iterator<Item = &'a Bytes>) -> Option<SortedSet<String>> {
-    let mut topics = SortedSet::new();
+pub(super) fn topics_of<'a>(subscriptions: impl Iterator<Item = &'a Bytes>) -> Option<BTreeSet<String>> {
+    let mut topics = BTreeSet::new();
     for subscription in subscriptions {
         topics.extend(decode_topics(subscription)?);
     }

@@ -1,6 +1,7 @@
 //! [`GroupCoordinator`]: passes requests to the groups that this broker coordinates.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
@@ -143,7 +144,7 @@ impl GroupCoordinator {
         &self,
         group_id: String,
         topics: TopicPartitions,
-    ) -> PendingResponse<SortedMap<String, ErrorCode>> {
+    ) -> PendingResponse<BTreeMap<String, ErrorCode>> {
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| offsets::delete_offsets(context, to, &group_id, topics))

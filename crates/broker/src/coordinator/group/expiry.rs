@@ -3,10 +3,10 @@
 //!
 //! One operation checks at most [`GROUPS_AT_ONCE`] groups, so that a cleanup does not delay requests.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
 use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, topics_of};
@@ -127,7 +127,7 @@ enum Retention {
     /// At each offset's commit.
     FromCommit,
     /// At each offset's commit. Offsets of topics to which members subscribe do not expire.
-    FromCommitUnless(SortedSet<String>),
+    FromCommitUnless(BTreeSet<String>),
 }
 
 impl Retention {
@@ -158,7 +158,7 @@ impl Retention {
 }
 
 /// Returns the topics to which members subscribe; None when the broker cannot read the subscriptions.
-fn subscribed_topics(group: &GroupMetadataValue) -> Option<SortedSet<String>> {
+fn subscribed_topics(group: &GroupMetadataValue) -> Option<BTreeSet<String>> {
     if group.protocol_type != CONSUMER_PROTOCOL_TYPE {
         return None;
     }

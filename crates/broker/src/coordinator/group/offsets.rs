@@ -1,6 +1,7 @@
 //! Operations on the committed offsets of a group.
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::messages::{OffsetCommitKey, OffsetCommitValue};
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -24,9 +25,9 @@ pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
     /// The topics that these names mean for the coordinator. A deleted topic is missing, also if the MetadataCache still has it.
-    pub(crate) topic_ids: SortedMap<String, Uuid>,
+    pub(crate) topic_ids: BTreeMap<String, Uuid>,
     /// The topics and partitions that have offsets in open transactions.
-    pub(crate) unstable: SortedSet<(String, i32)>,
+    pub(crate) unstable: BTreeSet<(String, i32)>,
 }
 
 /// Commits offsets, if `committer` is allowed to.
@@ -137,7 +138,7 @@ pub(super) fn fetch(
 /// Deletes offsets of a group. The response has a result for each topic: an error if members subscribe to it.
 pub(super) fn delete_offsets(
     context: &mut GroupContext<'_>,
-    to: Responder<SortedMap<String, ErrorCode>>,
+    to: Responder<BTreeMap<String, ErrorCode>>,
     group_id: &str,
     topics: TopicPartitions,
 ) {
@@ -147,7 +148,7 @@ pub(super) fn delete_offsets(
     if group.is_none() && classic.is_none() {
         return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
     }
-    let subscribed: Option<SortedSet<String>> = match classic.filter(|classic| !classic.is_empty()) {
+    let subscribed: Option<BTreeSet<String>> = match classic.filter(|classic| !classic.is_empty()) {
         None => {
             let consumer = group.and_then(|group| group.consumer.as_ref());
             Some(consumer.iter().flat_map(|group| group.subscribed_topics()).cloned().collect())
@@ -158,7 +159,7 @@ pub(super) fn delete_offsets(
         Some(_) => return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
     let pending = context.state.pending.partitions(group_id);
-    let mut responses = SortedMap::new();
+    let mut responses = BTreeMap::new();
     for (topic, partitions) in topics {
         // If the subscriptions cannot be read, every topic may be in use.
         if subscribed.as_ref().is_none_or(|subscribed| subscribed.contains(&topic)) {

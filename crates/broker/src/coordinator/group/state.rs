@@ -1,9 +1,9 @@
 //! [`GroupShardState`]: the groups and offsets in the log of one partition of `__consumer_offsets`.
 
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::HashMap;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::{GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
 use super::consumer::ConsumerGroup;
@@ -24,7 +24,7 @@ const MAP_BYTES: usize = 1_000;
 pub(crate) struct GroupShardState {
     pub(super) groups: HashMap<String, GroupState>,
     /// The keys of `groups`, for a cleanup that continues after an id.
-    pub(super) sorted_ids: SortedSet<String>,
+    pub(super) sorted_ids: BTreeSet<String>,
     pub(super) pending: PendingOffsets,
     /// The estimated memory of all groups.
     pub(super) bytes: usize,
@@ -56,7 +56,7 @@ impl GroupState {
 }
 
 /// The offsets of a group, by topic and partition.
-pub(crate) type GroupOffsets = SortedMap<String, SortedMap<i32, OffsetCommitValue>>;
+pub(crate) type GroupOffsets = BTreeMap<String, BTreeMap<i32, OffsetCommitValue>>;
 
 impl GroupShardState {
     pub(super) fn classic(&self, group_id: &str) -> Option<&GroupMetadataValue> {
@@ -235,8 +235,8 @@ type OffsetKey = (String, String, i32);
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct PendingOffsets {
     /// In the order of the log, with at most one commit of each producer.
-    commits: SortedMap<OffsetKey, Vec<PendingOffset>>,
-    by_producer: SortedMap<i64, SortedSet<OffsetKey>>,
+    commits: BTreeMap<OffsetKey, Vec<PendingOffset>>,
+    by_producer: BTreeMap<i64, BTreeSet<OffsetKey>>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -299,7 +299,7 @@ impl PendingOffsets {
     }
 
     /// Returns the topics and partitions for which a group has offsets in open transactions.
-    pub(super) fn partitions(&self, group_id: &str) -> SortedSet<(String, i32)> {
+    pub(super) fn partitions(&self, group_id: &str) -> BTreeSet<(String, i32)> {
         let keys = self.commits.range((group_id.to_owned(), String::new(), i32::MIN)..).map(|(key, _)| key);
         keys.take_while(|(group, ..)| group == group_id)
             .map(|(_, topic, partition)| (topic.clone(), *partition))

@@ -2,13 +2,12 @@
 //!
 //! After every turn it checks that a replay of the log gives the same state, before and after compaction.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Record, RecordBatches, Seal};
 use tokio::time::Instant;
@@ -41,7 +40,7 @@ pub(in crate::coordinator) struct ShardHarness<S: CoordinatorShard> {
     pub(in crate::coordinator) cluster: ClusterState,
     /// The copy of `cluster` that the shard sees. As in the registry, it is replaced only when it changes.
     shared_cluster: Arc<ClusterState>,
-    pub(in crate::coordinator) racks: SortedMap<i32, String>,
+    pub(in crate::coordinator) racks: BTreeMap<i32, String>,
     pub(in crate::coordinator) config: S::Config,
     /// The error for each write, if writes are to fail.
     pub(in crate::coordinator) refuses_with: Option<ErrorCode>,
@@ -67,7 +66,7 @@ where
             now_ms: 1_767_225_600_000,
             shared_cluster: Arc::new(cluster.clone()),
             cluster,
-            racks: SortedMap::new(),
+            racks: BTreeMap::new(),
             config,
             refuses_with: None,
             is_stalled: false,
@@ -245,7 +244,7 @@ where
             batches().for_each(|batch| loading.replay(&batch).unwrap());
             return loading.state;
         }
-        let mut last = SortedMap::new();
+        let mut last = BTreeMap::new();
         for (index, record) in self.records().into_iter().enumerate() {
             last.insert(record.key.unwrap(), (index, record.value));
         }

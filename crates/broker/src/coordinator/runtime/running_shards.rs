@@ -1,11 +1,11 @@
 //! [`CoordinatorRuntime`]: starts and stops the tasks of an internal topic's partitions, and passes
 //! operations to them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
@@ -28,7 +28,7 @@ const WORK_THREADS: usize = 2;
 /// There is one task for each partition that this broker leads. The tasks are compared with the led partitions after each
 /// change of a role, and when a request finds that they differ.
 pub(crate) struct CoordinatorRuntime<S: CoordinatorShard> {
-    shards: Mutex<SortedMap<i32, RunningShard<S>>>,
+    shards: Mutex<BTreeMap<i32, RunningShard<S>>>,
     deps: Arc<RuntimeDeps<S>>,
     loading: Arc<Semaphore>,
     work_threads: Arc<Semaphore>,
@@ -186,11 +186,11 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     }
 
     /// Ends the tasks of partitions that this broker no longer leads, and starts missing ones.
-    fn update_tasks(&self, shards: &mut SortedMap<i32, RunningShard<S>>) {
+    fn update_tasks(&self, shards: &mut BTreeMap<i32, RunningShard<S>>) {
         if self.is_stopped.load(Ordering::SeqCst) {
             return shards.clear();
         }
-        let led: SortedMap<i32, (Arc<Partition>, i32)> =
+        let led: BTreeMap<i32, (Arc<Partition>, i32)> =
             self.deps.replica_manager.led_partitions(S::TOPIC).collect();
         shards.retain(|number, shard| led.get(number).is_some_and(|(_, since)| *since == shard.led_since));
         for (number, (partition, led_since)) in led {

@@ -2,11 +2,11 @@
 //!
 //! [`Responder`] sends the response to a request, and [`PendingResponse`] receives it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TransactionCheck;
@@ -58,7 +58,7 @@ pub(super) struct Environment<S: CoordinatorShard> {
     pub(super) now_ms: i64,
     pub(super) coordinator_epoch: i32,
     pub(super) cluster: Arc<ClusterState>,
-    pub(super) racks: Arc<SortedMap<i32, String>>,
+    pub(super) racks: Arc<BTreeMap<i32, String>>,
     pub(super) config: Arc<S::Config>,
 }
 
@@ -73,7 +73,7 @@ pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
     /// start.
     pub(crate) cluster: &'a Arc<ClusterState>,
     /// The racks by broker id.
-    pub(crate) racks: &'a SortedMap<i32, String>,
+    pub(crate) racks: &'a BTreeMap<i32, String>,
     pub(crate) config: &'a S::Config,
     pub(crate) state: &'a S::State,
     pub(crate) transient: &'a mut S::Transient,
@@ -322,13 +322,13 @@ impl TransactionalWrite {
 /// The timers of a shard, in the order of their deadlines.
 #[derive(Debug)]
 pub(super) struct Timers<T> {
-    by_time: SortedSet<(Instant, T)>,
-    deadlines: SortedMap<T, Instant>,
+    by_time: BTreeSet<(Instant, T)>,
+    deadlines: BTreeMap<T, Instant>,
 }
 
 impl<T> Default for Timers<T> {
     fn default() -> Self {
-        Self { by_time: SortedSet::new(), deadlines: SortedMap::new() }
+        Self { by_time: BTreeSet::new(), deadlines: BTreeMap::new() }
     }
 }
 

@@ -1,9 +1,8 @@
 //! [`LoadedShard`]: runs the operations of a shard in turns. No clock, no lock, no disk.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::records::{BatchBuilder, Seal};
 use tokio::time::Instant;
@@ -199,10 +198,10 @@ pub(super) struct DeferredResponses {
     log_end: i64,
     /// For each key, the offset after its last record; keys whose records are all replicated may be missing. A response
     /// waits for its own key only, so a stalled follower does not delay heartbeats of groups that write nothing.
-    ends: SortedMap<String, i64>,
+    ends: BTreeMap<String, i64>,
     prune_at: usize,
     /// The waiting responses with their deadlines, by the high watermark that they need.
-    waiting: SortedMap<i64, Vec<(Instant, SendResponse)>>,
+    waiting: BTreeMap<i64, Vec<(Instant, SendResponse)>>,
 }
 
 impl DeferredResponses {
@@ -211,9 +210,9 @@ impl DeferredResponses {
             high_watermark: 0,
             loaded_end,
             log_end: loaded_end,
-            ends: SortedMap::new(),
+            ends: BTreeMap::new(),
             prune_at: FIRST_PRUNE,
-            waiting: SortedMap::new(),
+            waiting: BTreeMap::new(),
         }
     }
 

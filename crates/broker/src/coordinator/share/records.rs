@@ -1,10 +1,10 @@
 //! [`ShareStateRecord`]: the records of `__share_group_state`, in Kafka's own format.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::messages::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
 
@@ -137,7 +137,7 @@ impl CoordinatorRecord for ShareStateRecord {
 
 /// A value for each offset; at first the default. Each key is an offset at which the value changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct OffsetRanges<T>(SortedMap<i64, T>);
+pub(crate) struct OffsetRanges<T>(BTreeMap<i64, T>);
 
 impl<T: Copy + Default + PartialEq> OffsetRanges<T> {
     /// Splits `offsets` into the longest ranges that have one value.

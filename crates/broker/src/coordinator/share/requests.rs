@@ -1,8 +1,8 @@
 //! The five requests to share coordinators. All of them list partitions of one group, and get a result for each.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::*;
 use milena_protocol::{ErrorCode, Request, Uuid};
 
@@ -13,7 +13,7 @@ use super::shard::{SavedShareState, ShareContext, ShareShard};
 use crate::coordinator::runtime::{CoordinatorRuntime, OperationKey};
 
 /// The result for each topic id and partition.
-pub(crate) type StateResults<R> = SortedMap<(Uuid, i32), Result<<R as StateRequest>::Output, ErrorCode>>;
+pub(crate) type StateResults<R> = BTreeMap<(Uuid, i32), Result<<R as StateRequest>::Output, ErrorCode>>;
 
 /// The layout of a request and of its response.
 pub(crate) trait StateRequest: Request + Sync {
@@ -51,7 +51,7 @@ pub(crate) async fn submit_state_request<R: StateOperation>(
         });
         responses.push((partition, outcome.await));
     }
-    let mut results = SortedMap::new();
+    let mut results = BTreeMap::new();
     for (partition, response) in responses {
         results.insert(partition, response.receive().await);
     }

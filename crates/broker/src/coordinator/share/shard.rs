@@ -1,9 +1,9 @@
 //! Runs one partition of `__share_group_state` as a shard of the coordinator runtime.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::ops::Bound;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::{ShareSnapshotValue, ShareUpdateValue};
 
 use super::records::{
@@ -87,7 +87,7 @@ impl CoordinatorShard for ShareShard {
     const TOPIC: &'static str = SHARE_STATE_TOPIC;
 
     type Record = ShareStateRecord;
-    type State = SortedMap<SharePartitionKey, SavedShareState>;
+    type State = BTreeMap<SharePartitionKey, SavedShareState>;
     type Transient = ();
     type Timer = Infallible;
     type Config = ShareStateTopicConfig;
@@ -130,7 +130,7 @@ pub(crate) fn snapshot_after(
     to: Responder<Vec<SharePartitionKey>>,
     after: Option<SharePartitionKey>,
 ) {
-    let topics: SortedSet<_> = context.cluster.topics.values().map(|topic| topic.id).collect();
+    let topics: BTreeSet<_> = context.cluster.topics.values().map(|topic| topic.id).collect();
     let states = context.state.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
     let mut keys = Vec::new();
     for (key, state) in states.take(SNAPSHOTS_AT_ONCE) {

@@ -1,8 +1,8 @@
 //! [`TransactionCoordinator`]: passes requests to the transactional ids that this broker coordinates.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_transactions_response::TransactionState;
 use milena_storage::TopicPartition;
@@ -53,7 +53,7 @@ impl TransactionCoordinator {
         &self,
         id: &str,
         add: AddPartitions,
-    ) -> PendingResponse<SortedSet<TopicPartition>> {
+    ) -> PendingResponse<BTreeSet<TopicPartition>> {
         self.submit(id, |context, id| operations::add_partitions(context, id, add)).await
     }
 
@@ -75,7 +75,7 @@ impl TransactionCoordinator {
     pub(crate) async fn pending_markers(
         &self,
         decided: &DecidedTransaction,
-    ) -> PendingResponse<(TxnMarker, SortedSet<TopicPartition>)> {
+    ) -> PendingResponse<(TxnMarker, BTreeSet<TopicPartition>)> {
         let epoch = decided.coordinator_epoch;
         self.submit(&decided.id, move |context, id| operations::pending_markers(context, id, epoch)).await
     }

@@ -3,7 +3,8 @@
 //! Below transaction version 2, such a late marker has the epochs of the producer's next transaction, and would end it. Kafka has no
 //! protection against that. Here the sender counts its failed requests, and sends the count in its client id.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 
 const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";
@@ -12,9 +13,9 @@ const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";
 #[derive(Debug, Default)]
 pub(crate) struct MarkerFence {
     /// The failed requests to each leader.
-    own_failures: Mutex<SortedMap<i32, i64>>,
+    own_failures: Mutex<BTreeMap<i32, i64>>,
     /// The highest broker epoch and count of each sender.
-    senders: Mutex<SortedMap<i64, (i64, i64)>>,
+    senders: Mutex<BTreeMap<i64, (i64, i64)>>,
 }
 
 impl MarkerFence {

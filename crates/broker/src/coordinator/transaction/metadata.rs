@@ -1,7 +1,8 @@
 //! [`TransactionMetadata`]: the state of one transactional id, and its record in `__transaction_state` (Kafka: `TransactionLog`).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::transaction_log_value::PartitionsSchema;
 use milena_protocol::messages::{TransactionLogKey, TransactionLogValue};
 use milena_protocol::{DecodeError, Decoder, EncodeError, ErrorCode, Message, RecordKey};
@@ -72,7 +73,7 @@ pub(crate) struct TransactionMetadata {
     pub(super) previous_producer_id: Option<i64>,
     pub(crate) timeout_ms: i32,
     pub(crate) status: TransactionStatus,
-    pub(crate) partitions: SortedSet<TopicPartition>,
+    pub(crate) partitions: BTreeSet<TopicPartition>,
     /// −1 before the first transaction of an instance.
     pub(crate) started_at_ms: i64,
     pub(super) updated_at_ms: i64,
@@ -88,7 +89,7 @@ impl TransactionMetadata {
             previous_producer_id: None,
             timeout_ms,
             status: TransactionStatus::Empty,
-            partitions: SortedSet::new(),
+            partitions: BTreeSet::new(),
             started_at_ms: -1,
             updated_at_ms: -1,
             is_v2: false,
@@ -147,10 +148,10 @@ impl TransactionMetadata {
 
 /// Groups partitions by topic, and creates a message's entry for each topic.
 pub(crate) fn by_topic<T>(
-    partitions: &SortedSet<TopicPartition>,
+    partitions: &BTreeSet<TopicPartition>,
     entry: impl Fn(String, Vec<i32>) -> T,
 ) -> Vec<T> {
-    let mut topics = SortedMap::<&str, Vec<i32>>::new();
+    let mut topics = BTreeMap::<&str, Vec<i32>>::new();
     for name in partitions {
         topics.entry(&name.topic).or_default().push(name.partition);
     }

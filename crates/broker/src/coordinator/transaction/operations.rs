@@ -1,6 +1,7 @@
 //! The coordinator's decisions about one transactional id. Each writes at most one record.
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::ErrorCode;
 use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TopicPartition;
@@ -37,7 +38,7 @@ pub(crate) struct InitializedProducer {
 #[derive(Debug, Clone)]
 pub(crate) struct AddPartitions {
     pub(crate) sender: ProducerInstance,
-    pub(crate) partitions: SortedSet<TopicPartition>,
+    pub(crate) partitions: BTreeSet<TopicPartition>,
     pub(crate) mode: AddPartitionsMode,
 }
 
@@ -113,7 +114,7 @@ pub(super) fn add_partitions(
     context: &mut TransactionContext<'_>,
     id: &str,
     add: AddPartitions,
-) -> Result<SortedSet<TopicPartition>, ErrorCode> {
+) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
     let current = context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
     current.check_client(add.sender)?;
     if current.status.needs_markers() {
@@ -215,7 +216,7 @@ pub(super) fn pending_markers(
     context: &TransactionContext<'_>,
     id: &str,
     coordinator_epoch: i32,
-) -> Result<(TxnMarker, SortedSet<TopicPartition>), ErrorCode> {
+) -> Result<(TxnMarker, BTreeSet<TopicPartition>), ErrorCode> {
     let is_pending = |metadata: &&TransactionMetadata| {
         metadata.status.needs_markers() && coordinator_epoch == context.coordinator_epoch
     };

@@ -1,8 +1,8 @@
 //! Runs the transactional ids of one partition of `__transaction_state` as a shard of the coordinator runtime.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::metadata::{NO_TIMEOUT, TransactionMetadata, TransactionRecord, TransactionStatus};
@@ -40,7 +40,7 @@ pub(crate) struct DecidedTransaction {
 
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct TransactionShardState {
-    pub(super) ids: SortedMap<String, TransactionMetadata>,
+    pub(super) ids: BTreeMap<String, TransactionMetadata>,
     /// The estimated memory of `ids`.
     pub(super) bytes: usize,
 }
@@ -49,7 +49,7 @@ pub(crate) struct TransactionShardState {
 pub(crate) struct TransactionTransient {
     /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka: `lastProducerEpoch`.
     /// [`ProducerInstance::NONE`] while a new instance takes over: the old one must not get the new epoch from an abort either.
-    pub(super) last_producers: SortedMap<String, ProducerInstance>,
+    pub(super) last_producers: BTreeMap<String, ProducerInstance>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,11 +6,10 @@
 mod events;
 mod trace;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -50,12 +49,12 @@ struct JournalState {
     leaders: Vec<SeenLeader>,
     clients: Vec<(SeenClient, Vec<Arc<ConnectionTrace>>)>,
     /// By group and member id, with the connection of the last request.
-    members: SortedMap<(String, String), (SeenMember, Arc<ConnectionTrace>)>,
-    work: SortedMap<(ClientIndex, ClientRole, JournalPartition), Work>,
-    commits: SortedMap<Coordinated, LastCommit>,
+    members: BTreeMap<(String, String), (SeenMember, Arc<ConnectionTrace>)>,
+    work: BTreeMap<(ClientIndex, ClientRole, JournalPartition), Work>,
+    commits: BTreeMap<Coordinated, LastCommit>,
     last_fault: FaultNumber,
     /// Also kept while the journal is off, for the log.
-    active_faults: SortedMap<FaultNumber, SeenFault>,
+    active_faults: BTreeMap<FaultNumber, SeenFault>,
     ended_faults: Vec<SeenFault>,
 }
 
@@ -88,7 +87,7 @@ impl Journal {
     pub(crate) fn end_faults(&self, matches: impl Fn(FaultNumber, &SeenFault) -> bool) {
         let mut ended = Vec::new();
         let mut state = self.state.lock();
-        for (_, fault) in state.active_faults.extract(|number, fault| matches(*number, fault)) {
+        for (_, fault) in state.active_faults.extract_if(.., |number, fault| matches(*number, fault)) {
             ended.push(SeenFault { to: Some(self.now()), ..fault });
         }
         if self.is_on() && state.has_room(|state| state.ended_faults.len()) {

@@ -1,6 +1,7 @@
 //! What the coordinator of a share group asks of the share coordinators.
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::initialize_share_group_state_request::PartitionData as InitialState;
 use milena_protocol::messages::*;
@@ -47,10 +48,10 @@ async fn send_change(persister: &StatePersister<'_>, change: &ShareStateChange) 
         let start_offset = if change.added.contains(key) { 0 } else { NO_START_OFFSET };
         (*key, InitialState { state_epoch: 0, start_offset, ..Default::default() })
     });
-    let first: SortedMap<_, _> = first.collect();
+    let first: BTreeMap<_, _> = first.collect();
     initialize(persister, first).await?;
     let altered = with_input(change.start_offsets.keys(), Default::default());
-    let mut states = SortedMap::new();
+    let mut states = BTreeMap::new();
     for (key, summary) in persister.call::<ReadShareGroupStateSummaryRequest>(altered).await {
         let state_epoch = summary?.state_epoch.saturating_add(1);
         let start_offset = change.start_offsets[&key].max(NO_START_OFFSET);
@@ -62,7 +63,7 @@ async fn send_change(persister: &StatePersister<'_>, change: &ShareStateChange) 
 /// Sets the states, unless they have a later state epoch already.
 async fn initialize(
     persister: &StatePersister<'_>,
-    states: SortedMap<TopicIdPartition, InitialState>,
+    states: BTreeMap<TopicIdPartition, InitialState>,
 ) -> Result<(), ErrorCode> {
     let results = persister.call::<InitializeShareGroupStateRequest>(states).await;
     results
@@ -75,7 +76,7 @@ async fn initialize(
 fn with_input<'a, T: Clone>(
     keys: impl IntoIterator<Item = &'a TopicIdPartition>,
     input: T,
-) -> SortedMap<TopicIdPartition, T> {
+) -> BTreeMap<TopicIdPartition, T> {
     keys.into_iter().copied().zip(std::iter::repeat(input)).collect()
 }
 
@@ -92,8 +93,8 @@ pub(crate) async fn delete_share_group(broker: &BrokerContext, group_id: &str) -
 pub(crate) async fn describe_offsets(
     broker: &BrokerContext,
     group_id: &str,
-    partitions: &SortedSet<TopicIdPartition>,
-) -> Result<SortedMap<TopicIdPartition, DescribeShareGroupOffsetsResponsePartition>, ErrorCode> {
+    partitions: &BTreeSet<TopicIdPartition>,
+) -> Result<BTreeMap<TopicIdPartition, DescribeShareGroupOffsetsResponsePartition>, ErrorCode> {
     let persister = StatePersister { broker, group_id };
     let summaries =
         persister.call::<ReadShareGroupStateSummaryRequest>(with_input(partitions, Default::default())).await;
@@ -119,10 +120,10 @@ pub(crate) async fn describe_offsets(
 /// Asks the leaders. Partitions whose leader does not answer are left out.
 async fn high_watermarks(
     broker: &BrokerContext,
-    partitions: &SortedSet<TopicIdPartition>,
-) -> SortedMap<TopicIdPartition, i64> {
+    partitions: &BTreeSet<TopicIdPartition>,
+) -> BTreeMap<TopicIdPartition, i64> {
     let snapshot = broker.metadata_cache.snapshot();
-    let (mut ends, mut leaders) = (SortedMap::new(), SortedMap::new());
+    let (mut ends, mut leaders) = (BTreeMap::new(), BTreeMap::new());
     for &(id, partition_index) in partitions {
         let Some(topic) = snapshot.topic_by_id(id) else { continue };
         let Some(leader) = snapshot.leader(&topic.name, partition_index) else { continue };

@@ -1,8 +1,8 @@
 //! [`StatePersister`]: sends requests to the share coordinators, on this broker or on others. Kafka: `DefaultStatePersister`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use tokio::time::{Instant, sleep};
 
@@ -43,9 +43,9 @@ impl StatePersister<'_> {
     /// Returns a result for each partition. It is COORDINATOR_NOT_AVAILABLE if the tries ran out; the request may then still take effect.
     pub(super) async fn call<R: StateOperation>(
         &self,
-        mut parts: SortedMap<TopicIdPartition, R::Input>,
+        mut parts: BTreeMap<TopicIdPartition, R::Input>,
     ) -> StateResults<R> {
-        let (mut results, retries) = (SortedMap::new(), RetrySchedule::new());
+        let (mut results, retries) = (BTreeMap::new(), RetrySchedule::new());
         loop {
             for (key, result) in self.send::<R>(&parts).await {
                 if matches!(
@@ -67,13 +67,10 @@ impl StatePersister<'_> {
     }
 
     /// Sends one request to each broker. Partitions without a response have no result.
-    async fn send<R: StateOperation>(
-        &self,
-        parts: &SortedMap<TopicIdPartition, R::Input>,
-    ) -> StateResults<R> {
+    async fn send<R: StateOperation>(&self, parts: &BTreeMap<TopicIdPartition, R::Input>) -> StateResults<R> {
         let Self { broker, group_id } = *self;
         let snapshot = broker.metadata_cache.snapshot();
-        let mut brokers = SortedMap::new();
+        let mut brokers = BTreeMap::new();
         for (key, input) in parts {
             let number =
                 broker.share_coordinator.partition_for(&SharePartitionKey::new(group_id, *key).to_string());
@@ -85,7 +82,7 @@ impl StatePersister<'_> {
                     .push((*key, input.clone()));
             }
         }
-        let mut results = SortedMap::new();
+        let mut results = BTreeMap::new();
         for (coordinator, parts) in brokers.into_values() {
             let request = R::from_parts(group_id, parts);
             if coordinator.id == broker.config.node_id {

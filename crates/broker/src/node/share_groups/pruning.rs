@@ -1,8 +1,8 @@
 //! Deletes the records of `__share_group_state` that snapshots have replaced.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use tokio::time::sleep;
 
@@ -15,7 +15,7 @@ use crate::tasks::blocking;
 
 /// Prunes the led partitions that have grown, once in each share.coordinator.state.topic.prune.interval.ms.
 pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
-    let mut pruned_ends = SortedMap::new();
+    let mut pruned_ends = BTreeMap::new();
     loop {
         sleep(broker.shares.config.state_topic.prune_interval).await;
         for (number, (log, led_since)) in

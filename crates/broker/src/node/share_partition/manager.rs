@@ -1,9 +1,9 @@
 //! [`SharePartitionManager`]: the share partitions and the share sessions of a broker.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 
@@ -21,8 +21,8 @@ type ShareSessionKey = (String, String);
 pub(crate) struct SharePartitionManager {
     pub(crate) config: ShareConfig,
     configs: SharedConfigs,
-    partitions: Mutex<SortedMap<SharePartitionKey, Arc<SharePartition>>>,
-    sessions: Mutex<SortedMap<ShareSessionKey, Arc<ShareSession>>>,
+    partitions: Mutex<BTreeMap<SharePartitionKey, Arc<SharePartition>>>,
+    sessions: Mutex<BTreeMap<ShareSessionKey, Arc<ShareSession>>>,
     next_session_id: AtomicU64,
 }
 
@@ -108,7 +108,7 @@ impl SharePartitionManager {
 }
 
 /// Removes an entry, unless a later value has replaced it.
-fn remove_same<K: Ord, V>(map: &mut SortedMap<K, Arc<V>>, key: &K, value: &Arc<V>) {
+fn remove_same<K: Ord, V>(map: &mut BTreeMap<K, Arc<V>>, key: &K, value: &Arc<V>) {
     if map.get(key).is_some_and(|current| Arc::ptr_eq(current, value)) {
         map.remove(key);
     }

@@ -1,10 +1,10 @@
 //! [`ShareSession`]: the partitions that one member fetches from this broker. It owns the member's locks.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -34,15 +34,15 @@ pub(crate) struct ShareSession {
 
 #[derive(Debug, Default)]
 struct SessionPartitions {
-    fetched: SortedSet<TopicIdPartition>,
+    fetched: BTreeSet<TopicIdPartition>,
     /// The fetched partitions that may have records or an error. A fetch does not look at the others.
-    due: SortedSet<TopicIdPartition>,
+    due: BTreeSet<TopicIdPartition>,
     /// A fetch continues after this partition, so that a busy partition cannot starve the others.
     last_read: TopicIdPartition,
     /// Partitions that are no longer fetched. They stay attached while the member has locks in them.
-    forgotten: SortedSet<TopicIdPartition>,
-    attached: SortedMap<TopicIdPartition, AttachedPartition>,
-    by_waiter_index: SortedMap<usize, TopicIdPartition>,
+    forgotten: BTreeSet<TopicIdPartition>,
+    attached: BTreeMap<TopicIdPartition, AttachedPartition>,
+    by_waiter_index: BTreeMap<usize, TopicIdPartition>,
 }
 
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! Logs hanging transactions (KIP-664): open in a partition, but unknown to their coordinator. They block `read_committed` consumers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use milena_storage::TopicPartition;
 use tokio::time::sleep;
@@ -21,7 +21,7 @@ struct OpenTransaction {
 
 /// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps, because producers choose them.
 pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
-    let (mut open, mut reported) = (SortedSet::new(), SortedSet::new());
+    let (mut open, mut reported) = (BTreeSet::new(), BTreeSet::new());
     loop {
         sleep(broker.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
         let mut unknown = Vec::new();
@@ -49,8 +49,8 @@ pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
 }
 
 /// Returns the open transactions of the partitions that this broker leads.
-async fn open_transactions(broker: &BrokerContext) -> SortedSet<OpenTransaction> {
-    let mut open = SortedSet::new();
+async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> {
+    let mut open = BTreeSet::new();
     for partition in broker.replica_manager.partitions() {
         if partition.last_stable_offset() == partition.high_watermark() {
             continue;
@@ -71,7 +71,7 @@ async fn open_transactions(broker: &BrokerContext) -> SortedSet<OpenTransaction>
 async fn is_known(broker: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
     let snapshot = broker.metadata_cache.snapshot();
     let Some(topic) = snapshot.topic(TRANSACTION_STATE_TOPIC) else { return Some(false) };
-    let coordinators: SortedSet<i32> = topic.partitions().iter().map(|partition| partition.leader).collect();
+    let coordinators: BTreeSet<i32> = topic.partitions().iter().map(|partition| partition.leader).collect();
     for coordinator in coordinators {
         if is_known_to(broker, snapshot.broker(coordinator)?, open).await? {
             return Some(true);

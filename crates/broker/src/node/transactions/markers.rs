@@ -1,9 +1,9 @@
 //! Ends decided transactions: sends their markers until each partition has replicated one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 use milena_storage::{AppendOrigin, TopicPartition};
@@ -39,7 +39,7 @@ pub(crate) async fn send_markers(broker: Arc<BrokerContext>) {
 }
 
 async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransaction) {
-    let (mut written, mut backoff) = (SortedSet::new(), MIN_BACKOFF);
+    let (mut written, mut backoff) = (BTreeSet::new(), MIN_BACKOFF);
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
         // The response waits for the replication of the decision. Before that, the next coordinator could decide differently.
@@ -69,15 +69,15 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
 async fn send_to_leaders(
     broker: &Arc<BrokerContext>,
     marker: TxnMarker,
-    partitions: SortedSet<TopicPartition>,
-) -> SortedMap<TopicPartition, ErrorCode> {
-    let mut by_leader = SortedMap::<i32, SortedSet<TopicPartition>>::new();
+    partitions: BTreeSet<TopicPartition>,
+) -> BTreeMap<TopicPartition, ErrorCode> {
+    let mut by_leader = BTreeMap::<i32, BTreeSet<TopicPartition>>::new();
     for name in partitions {
         if let Some(leader) = broker.metadata_cache.load().leader(&name.topic, name.partition) {
             by_leader.entry(leader.id).or_default().insert(name);
         }
     }
-    let (mut requests, all) = (JoinSet::new(), Arc::new(Mutex::new(SortedMap::new())));
+    let (mut requests, all) = (JoinSet::new(), Arc::new(Mutex::new(BTreeMap::new())));
     for (leader, partitions) in by_leader {
         let (results, all) =
             (send_to_leader(Arc::clone(broker), leader, marker, partitions), Arc::clone(&all));
@@ -94,8 +94,8 @@ async fn send_to_leader(
     broker: Arc<BrokerContext>,
     leader: i32,
     marker: TxnMarker,
-    partitions: SortedSet<TopicPartition>,
-) -> SortedMap<TopicPartition, ErrorCode> {
+    partitions: BTreeSet<TopicPartition>,
+) -> BTreeMap<TopicPartition, ErrorCode> {
     if leader == broker.config.node_id {
         return write_markers(&broker, marker, partitions, None).await;
     }
@@ -111,14 +111,14 @@ async fn send_to_leader(
         transaction_version: if marker.bumps_epoch { 2 } else { 0 },
     }];
     let (channels, snapshot) = (&broker.transaction_channels, broker.metadata_cache.snapshot());
-    let Some(leader) = snapshot.broker(leader) else { return SortedMap::new() };
+    let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
     let client_id =
         channels.fence.client_id(broker.config.node_id, broker.replica_manager.broker_epoch(), leader.id);
     let Ok(response) =
         channels.to_leaders.call(leader, &client_id, VERSION, &WriteTxnMarkersRequest { markers }).await
     else {
         channels.fence.record_failure(leader.id);
-        return SortedMap::new();
+        return BTreeMap::new();
     };
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     let results = topics.flat_map(|topic| {
@@ -134,9 +134,9 @@ async fn send_to_leader(
 pub(crate) async fn write_markers(
     broker: &BrokerContext,
     marker: TxnMarker,
-    partitions: SortedSet<TopicPartition>,
+    partitions: BTreeSet<TopicPartition>,
     sender: Option<&str>,
-) -> SortedMap<TopicPartition, ErrorCode> {
+) -> BTreeMap<TopicPartition, ErrorCode> {
     let mut appended = Vec::with_capacity(partitions.len());
     for name in partitions {
         let is_current = sender.is_none_or(|sender| broker.transaction_channels.fence.admit(sender));
@@ -147,7 +147,7 @@ pub(crate) async fn write_markers(
         };
         appended.push((name, replication));
     }
-    let mut results = SortedMap::new();
+    let mut results = BTreeMap::new();
     for (name, replication) in appended {
         let result = async { replication?.await }.await;
         results.insert(name, result.err().unwrap_or(ErrorCode::NONE));

@@ -1,9 +1,9 @@
 //! [`Verification`]: a leader appends a transactional batch only if the coordinator will send a marker for it (KIP-890).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -23,7 +23,7 @@ const VERSION: i16 = 5;
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 
 /// For each partition, the condition for its append, or the error. An unreachable coordinator is COORDINATOR_NOT_AVAILABLE.
-pub(crate) type VerifiedPartitions = SortedMap<TopicPartition, Result<Option<TransactionCheck>, ErrorCode>>;
+pub(crate) type VerifiedPartitions = BTreeMap<TopicPartition, Result<Option<TransactionCheck>, ErrorCode>>;
 
 /// The transaction of a Produce or TxnOffsetCommit request.
 pub(crate) struct Verification<'a> {
@@ -48,7 +48,7 @@ impl Verification<'_> {
             return batches.iter().map(|(partition, _)| (partition.name().clone(), Ok(None))).collect();
         }
         let is_v2 = self.adds_partitions && config.version >= 2;
-        let (mut verified, mut unverified) = (VerifiedPartitions::new(), SortedSet::new());
+        let (mut verified, mut unverified) = (VerifiedPartitions::new(), BTreeSet::new());
         for (partition, sequence) in batches {
             let first_sequence = if is_v2 { 0 } else { sequence };
             let guard = partition.with_leader_log(move |log| {
@@ -80,8 +80,8 @@ impl Verification<'_> {
 
     async fn ask_with_retries(
         &self,
-        partitions: &SortedSet<TopicPartition>,
-    ) -> Result<SortedSet<TopicPartition>, ErrorCode> {
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
         let config = &self.broker.config.transactions;
         let (started_at, mut backoff) = (Instant::now(), MIN_BACKOFF);
         loop {
@@ -108,8 +108,8 @@ impl Verification<'_> {
     /// Returns the partitions that are not in the transaction.
     async fn ask_coordinator(
         &self,
-        partitions: &SortedSet<TopicPartition>,
-    ) -> Result<SortedSet<TopicPartition>, ErrorCode> {
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
         let Self { broker, transactional_id, producer, adds_partitions } = *self;
         let snapshot = broker.metadata_cache.snapshot();
         let number = broker.transactions.runtime().partition_for(transactional_id);

@@ -1,10 +1,10 @@
 //! [`ReplicaFetcher`]: fetches the partitions that this broker follows from one leader.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -194,15 +194,15 @@ pub(crate) enum FetcherRequest {
 #[derive(Debug)]
 pub(crate) struct ReplicaFetcher {
     config: FetcherConfig,
-    partitions: SortedMap<TopicPartition, PartitionFetchState>,
+    partitions: BTreeMap<TopicPartition, PartitionFetchState>,
     /// For each topic: its name, and the number of followed partitions.
-    topics: SortedMap<Uuid, (Arc<str>, usize)>,
+    topics: BTreeMap<Uuid, (Arc<str>, usize)>,
     in_flight: Option<InFlightFetch>,
     session: FetcherSession,
     /// Partitions that the next request may have to name.
-    changed: SortedSet<TopicPartition>,
+    changed: BTreeSet<TopicPartition>,
     /// Partitions in backoff, sorted by the end of it.
-    delayed: SortedSet<(Duration, TopicPartition)>,
+    delayed: BTreeSet<(Duration, TopicPartition)>,
     /// Rotates the order of the partitions in requests without a session, so that all of them get a share of the response. In a session the
     /// leader does this.
     rotation: usize,
@@ -251,7 +251,7 @@ enum FetchPhase {
 enum InFlightFetch {
     Fetch,
     /// The requested partitions, with the log end offset of the follower.
-    ListOffsets(SortedMap<TopicPartition, i64>),
+    ListOffsets(BTreeMap<TopicPartition, i64>),
 }
 
 impl ReplicaFetcher {
@@ -259,12 +259,12 @@ impl ReplicaFetcher {
     pub(crate) fn new(config: FetcherConfig) -> Self {
         Self {
             config,
-            partitions: SortedMap::new(),
-            topics: SortedMap::new(),
+            partitions: BTreeMap::new(),
+            topics: BTreeMap::new(),
             in_flight: None,
             session: FetcherSession::default(),
-            changed: SortedSet::new(),
-            delayed: SortedSet::new(),
+            changed: BTreeSet::new(),
+            delayed: BTreeSet::new(),
             rotation: 0,
         }
     }
@@ -530,7 +530,7 @@ impl ReplicaFetcher {
         let out_of_range: Vec<_> =
             self.changed.iter().filter(|name| is_out_of_range(name)).cloned().collect();
         let mut topics: Vec<ListOffsetsTopic> = Vec::new();
-        let mut asked = SortedMap::new();
+        let mut asked = BTreeMap::new();
         for name in out_of_range {
             self.changed.remove(&name);
             let Some(state) = self.partitions.get(&name) else { continue };
@@ -628,7 +628,7 @@ impl FetcherSession {
     }
 
     fn take_forgotten(&mut self) -> Vec<ForgottenTopic> {
-        let mut topics: SortedMap<Uuid, Vec<i32>> = SortedMap::new();
+        let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for (topic_id, partition) in self.forgotten.drain(..) {
             topics.entry(topic_id).or_default().push(partition);
         }

@@ -1,10 +1,10 @@
 //! [`ReplicationState`]: the role, the in-sync replicas and the high watermark of one partition.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 
 use crate::cluster_state::effective_min_isr;
@@ -107,16 +107,16 @@ pub(crate) struct ReplicationState {
     /// The log end offset when this broker took over from another leader.
     takeover_offset: i64,
     /// The in-sync replicas that the controller has confirmed.
-    isr: SortedSet<i32>,
+    isr: BTreeSet<i32>,
     /// The requested ISR change, until the controller responds.
     pending_isr: Option<PendingIsr>,
     /// The other replicas, on a leader.
-    followers: SortedMap<i32, Follower>,
+    followers: BTreeMap<i32, Follower>,
 }
 
 #[derive(Debug, Clone)]
 struct PendingIsr {
-    isr: SortedSet<i32>,
+    isr: BTreeSet<i32>,
     request: AlterPartition,
 }
 
@@ -185,9 +185,9 @@ impl ReplicationState {
             high_watermark: high_watermark.clamp(0, log_end_offset.max(0)),
             epoch_start_offset: log_end_offset,
             takeover_offset: log_end_offset,
-            isr: SortedSet::new(),
+            isr: BTreeSet::new(),
             pending_isr: None,
-            followers: SortedMap::new(),
+            followers: BTreeMap::new(),
         }
     }
 
@@ -213,8 +213,8 @@ impl ReplicationState {
             Some(self.become_leader(now))
         } else {
             self.role = Role::Follower(self.roles.leader);
-            self.isr = SortedSet::new();
-            self.followers = SortedMap::new();
+            self.isr = BTreeSet::new();
+            self.followers = BTreeMap::new();
             Some(Changes::default())
         }
     }
@@ -352,7 +352,7 @@ impl ReplicationState {
             }
             None => false,
         };
-        let keep: SortedSet<i32> = self.isr.iter().filter(|id| !lagging(id)).copied().collect();
+        let keep: BTreeSet<i32> = self.isr.iter().filter(|id| !lagging(id)).copied().collect();
         let shrinks = self.pending_isr.is_none() && keep.len() < self.isr.len();
         Changes { high_watermark, alter_partition: shrinks.then(|| self.propose(keep)) }
     }
@@ -458,7 +458,7 @@ impl ReplicationState {
     }
 
     /// The in-sync replicas that the controller has confirmed. Empty on a follower.
-    pub(crate) fn isr(&self) -> &SortedSet<i32> {
+    pub(crate) fn isr(&self) -> &BTreeSet<i32> {
         &self.isr
     }
 
@@ -544,7 +544,7 @@ impl ReplicationState {
         }
     }
 
-    fn propose(&mut self, isr: SortedSet<i32>) -> AlterPartition {
+    fn propose(&mut self, isr: BTreeSet<i32>) -> AlterPartition {
         let epoch_of = |id: &i32| self.followers.get(id).map_or(-1, |follower| follower.broker_epoch);
         let request = AlterPartition {
             leader_epoch: self.roles.leader_epoch,

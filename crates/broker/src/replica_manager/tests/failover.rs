@@ -1,9 +1,9 @@
 //! A cluster over real sockets whose leaders are killed, or lose their disks, while records are produced.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::messages::ProduceRequest;
 use milena_protocol::records::{RecordBatches, Seal};
 use milena_protocol::{ErrorCode, Uuid};
@@ -18,14 +18,14 @@ struct Produced {
     cluster: TestCluster,
     topic: Uuid,
     /// Records acknowledged with acks=all, by offset.
-    acknowledged: SortedMap<i64, String>,
+    acknowledged: BTreeMap<i64, String>,
 }
 
 impl Produced {
     async fn start(fsync: FsyncPolicy) -> Self {
         let cluster = TestCluster::start_with(MemoryFileSystem::shared(), 1..=3, fsync).await;
         let topic = cluster.create_with("t", &[1, 2, 3], &[("min.insync.replicas", "2")]).await;
-        Self { cluster, topic, acknowledged: SortedMap::new() }
+        Self { cluster, topic, acknowledged: BTreeMap::new() }
     }
 
     fn leader(&self) -> i32 {
@@ -59,7 +59,7 @@ impl Produced {
     /// Asserts that `count` records were acknowledged, and that all replicas have each of them at its acknowledged offset.
     async fn check(&self, count: usize) {
         self.cluster.wait("one log", logs_agree).await;
-        let mut found = SortedMap::new();
+        let mut found = BTreeMap::new();
         for batch in RecordBatches::new(log(&self.cluster, 1).unwrap()) {
             for record in batch.unwrap().records(1024).unwrap() {
                 let record = record.unwrap();

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::produce_response::PartitionProduceResponse;
@@ -31,15 +30,15 @@ const TOPIC: Uuid = Uuid([9; 16]);
 const IDS: [i32; 3] = [1, 2, 3];
 
 struct Trio {
-    brokers: SortedMap<i32, Broker>,
-    configs: SortedMap<i32, BrokerConfig>,
+    brokers: BTreeMap<i32, Broker>,
+    configs: BTreeMap<i32, BrokerConfig>,
     infos: Vec<BrokerInfo>,
     epoch: i32,
 }
 
 impl Trio {
     async fn start() -> Self {
-        let (mut brokers, mut configs) = (SortedMap::new(), SortedMap::new());
+        let (mut brokers, mut configs) = (BTreeMap::new(), BTreeMap::new());
         let mut infos = Vec::new();
         for id in IDS {
             let config = BrokerConfig {

@@ -1,8 +1,7 @@
 //! Changes of the application's partitions: assign, revoke, seek and pause.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 
 use super::buffered_partition::{
@@ -33,7 +32,7 @@ impl FetchBuffer {
     }
 
     /// Adds partitions of a group, each with its assigned topic id. They are not fetched before [`open`](Self::open).
-    pub(in crate::consumer) fn announce(&self, partitions: &SortedMap<TopicPartition, Uuid>) {
+    pub(in crate::consumer) fn announce(&self, partitions: &BTreeMap<TopicPartition, Uuid>) {
         self.with(|state| {
             state.has_been_member = true;
             for (partition, topic_id) in partitions {
@@ -43,17 +42,17 @@ impl FetchBuffer {
     }
 
     /// Starts reading announced partitions.
-    pub(in crate::consumer) fn open(&self, partitions: &SortedSet<TopicPartition>) {
+    pub(in crate::consumer) fn open(&self, partitions: &BTreeSet<TopicPartition>) {
         self.with(|state| state.set_ownership(partitions, Ownership::Owned));
     }
 
     /// Returns no more records of these partitions, but keeps their positions for a commit.
-    pub(in crate::consumer) fn revoke(&self, partitions: &SortedSet<TopicPartition>) {
+    pub(in crate::consumer) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
         self.with(|state| state.set_ownership(partitions, Ownership::Revoked));
     }
 
     /// Removes partitions with their records, positions and pauses.
-    pub(in crate::consumer) fn remove(&self, partitions: &SortedSet<TopicPartition>) {
+    pub(in crate::consumer) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.with(|state| state.remove(partitions));
     }
 
@@ -192,7 +191,7 @@ impl BufferState {
         true
     }
 
-    fn set_ownership(&mut self, partitions: &SortedSet<TopicPartition>, ownership: Ownership) {
+    fn set_ownership(&mut self, partitions: &BTreeSet<TopicPartition>, ownership: Ownership) {
         for partition in partitions {
             self.end_lease_of(partition);
             self.drop_queue(partition);
@@ -204,7 +203,7 @@ impl BufferState {
         }
     }
 
-    fn remove(&mut self, partitions: &SortedSet<TopicPartition>) {
+    fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.set_ownership(partitions, Ownership::Revoked);
         for partition in partitions {
             if self

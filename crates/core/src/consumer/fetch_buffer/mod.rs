@@ -14,11 +14,9 @@ mod reading;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::{ConsumerConfig, FetchId, FetchedBatches, ResponseCompactor};
 use crate::cluster::{NodeId, TopicPartition};
@@ -64,10 +62,10 @@ pub(super) struct FetchBuffer {
 
 #[derive(Debug, Default)]
 struct BufferState {
-    partitions: SortedMap<TopicPartition, BufferedPartition>,
+    partitions: BTreeMap<TopicPartition, BufferedPartition>,
     /// Partitions whose changes the driver has not seen yet.
-    changed: SortedSet<TopicPartition>,
-    nodes: SortedMap<NodeId, NodeShare>,
+    changed: BTreeSet<TopicPartition>,
+    nodes: BTreeMap<NodeId, NodeShare>,
     compactor: ResponseCompactor,
     last_id: FetchId,
     /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
@@ -179,8 +177,8 @@ impl FetchBuffer {
         if state.partitions.len() > CHECKED_PARTITIONS_MAX {
             return;
         }
-        let ready: SortedSet<&TopicPartition> = state.reader.ready.iter().collect();
-        let mut memory: SortedMap<NodeId, usize> = SortedMap::new();
+        let ready: BTreeSet<&TopicPartition> = state.reader.ready.iter().collect();
+        let mut memory: BTreeMap<NodeId, usize> = BTreeMap::new();
         for (partition, buffered) in &state.partitions {
             let mut bytes = 0;
             for received in &buffered.unread.queue {

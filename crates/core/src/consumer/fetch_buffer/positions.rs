@@ -7,9 +7,9 @@
 //! It must also renew the offsets of quiet partitions (transactions_82). With KIP-848, and for a group without members, an offset
 //! expires offsets.retention.minutes after its commit, however active the consumer is.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 
 use super::buffered_partition::{BufferedPartition, PartitionHealth, PartitionProgress, Received};
@@ -102,7 +102,7 @@ impl FetchBuffer {
     }
 
     /// Whether the last poll of the shared reader has returned records of one of these partitions.
-    pub(in crate::consumer) fn is_being_handled(&self, partitions: &SortedSet<TopicPartition>) -> bool {
+    pub(in crate::consumer) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         self.with(|state| {
             state.reader.last_polled.as_ref().is_some_and(|partition| partitions.contains(partition))
         })
@@ -201,7 +201,7 @@ impl FetchBuffer {
     pub(in crate::consumer) fn begin_commit_of_polled(
         &self,
         of: Option<&TopicPartition>,
-        released: &SortedSet<TopicPartition>,
+        released: &BTreeSet<TopicPartition>,
     ) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
         self.with(|state| {
             let covers_polled = !state.stores_offsets && (of.is_some() || !state.is_split);

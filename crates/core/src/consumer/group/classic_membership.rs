@@ -2,11 +2,11 @@
 //!
 //! Kafka: `ConsumerCoordinator`, `AbstractCoordinator`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::SortedSet;
 use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
 use milena_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
@@ -52,7 +52,7 @@ enum ClassicPhase {
     Leading(Instant),
     Syncing(RequestToken),
     /// This assignment has arrived, and is not applied yet.
-    Assigned(SortedSet<TopicPartition>),
+    Assigned(BTreeSet<TopicPartition>),
 }
 
 /// Joins the group, keeps the membership alive, and gives the application its partitions.
@@ -70,7 +70,7 @@ pub(super) struct ClassicMembership {
     /// generation. It is not stored yet, so a new coordinator can use its number again, for other owners (consumer_75).
     unsynced: Option<GroupMetadata>,
     /// The last assignment and its generation, for the sticky assignors.
-    last_owned: SortedSet<TopicPartition>,
+    last_owned: BTreeSet<TopicPartition>,
     last_generation: Option<i32>,
     heartbeats: Heartbeats,
     leader: Option<GroupLeader>,
@@ -87,7 +87,7 @@ impl ClassicMembership {
             join_reason: "",
             protocol: String::new(),
             unsynced: None,
-            last_owned: SortedSet::new(),
+            last_owned: BTreeSet::new(),
             last_generation: None,
             heartbeats: Heartbeats::new(config.classic_heartbeat_interval(), config.session_timeout),
             leader: None,
@@ -279,7 +279,7 @@ impl ClassicMembership {
 
     fn apply_assignment(&mut self, turn: &mut ConsumerTurn<'_>) {
         let MemberLifecycle { owned, topics, .. } = &mut self.lifecycle;
-        let revoked: SortedSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
+        let revoked: BTreeSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
         let added = self.last_owned.difference(owned.get()).map(|new| (new.clone(), Uuid::ZERO)).collect();
         if !revoked.is_empty() {
             self.rejoin = Some("partitions were released for other members");
@@ -526,7 +526,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
 struct GroupLeader {
     assignor: Assignor,
     members: Vec<GroupMember>,
-    topics: SortedSet<Arc<str>>,
+    topics: BTreeSet<Arc<str>>,
     /// Whether the coordinator keeps the old assignment, because a static leader has joined again (KIP-814). The
     /// leader then only watches for changed topics.
     skips_assignment: bool,

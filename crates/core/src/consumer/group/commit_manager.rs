@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::messages::OffsetCommitRequest;
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -191,8 +190,8 @@ impl CommitManager {
             }
             let recreated = call
                 .offsets
-                .extract(|partition, (_, id)| is_recreated(partition, *id, &turn.client.metadata));
-            if let Some((partition, _)) = recreated.into_iter().next_back() {
+                .extract_if(.., |partition, (_, id)| is_recreated(partition, *id, &turn.client.metadata));
+            if let Some((partition, _)) = recreated.last() {
                 call.recreated = Some(partition);
             }
             offsets.extend(call.offsets.clone());
@@ -203,9 +202,8 @@ impl CommitManager {
         if !mixed.is_empty() {
             offsets.retain(|partition, _| !mixed.contains(&partition.topic));
             for call in &mut calls {
-                let refused = call.offsets.extract(|partition, _| mixed.contains(&partition.topic));
-                call.recreated =
-                    refused.into_iter().next_back().map(|(partition, _)| partition).or(call.recreated.take());
+                let refused = call.offsets.extract_if(.., |partition, _| mixed.contains(&partition.topic));
+                call.recreated = refused.last().map(|(partition, _)| partition).or(call.recreated.take());
             }
         }
         calls
@@ -250,7 +248,7 @@ impl CommitManager {
     fn complete(
         &mut self,
         mut commit: CommitInFlight,
-        results: &SortedMap<TopicPartition, ErrorCode>,
+        results: &BTreeMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
         // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends the retries.
@@ -401,7 +399,7 @@ impl RequestManager<ConsumerState> for CommitManager {
             return bug!("{:?} is not the commit in flight", completion.token);
         };
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
-            Ok(response) => SortedMap::from_iter(commit_results(response, &commit.topic_ids)),
+            Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {
                 let remedy = if is_temporary(&failure) { Remedy::Retry } else { Remedy::None };
                 let error = Error::from_failure(failure, turn.client.metadata.cluster());
@@ -497,7 +495,7 @@ pub enum CommitMode {
 }
 
 /// Offsets to commit, with the ids of the topics that they were read from. An unknown id is [`Uuid::ZERO`].
-pub(super) type OffsetsToCommit = SortedMap<TopicPartition, (OffsetAndMetadata, Uuid)>;
+pub(super) type OffsetsToCommit = BTreeMap<TopicPartition, (OffsetAndMetadata, Uuid)>;
 
 pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -> OffsetsToCommit {
     let entry =

@@ -3,10 +3,10 @@
 //! The coordinator assigns the partitions. The member sends only heartbeats. Kafka: `ConsumerMembershipManager`,
 //! `ConsumerHeartbeatRequestManager`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use milena_protocol::messages::consumer_group_heartbeat_response::Assignment;
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -299,7 +299,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
 const CALLBACK_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Partitions with the ids of their topics. A topic that was deleted and created again has other partitions.
-type IdentifiedPartitions = SortedSet<(Uuid, TopicPartition)>;
+type IdentifiedPartitions = BTreeSet<(Uuid, TopicPartition)>;
 
 /// The assignment that the coordinator wants, and the one that the member has.
 #[derive(Debug, Default)]
@@ -328,13 +328,13 @@ impl Reconciliation {
         &mut self,
         metadata: &mut Metadata,
         now: Instant,
-    ) -> Option<(SortedSet<TopicPartition>, AddedPartitions)> {
+    ) -> Option<(BTreeSet<TopicPartition>, AddedPartitions)> {
         if now < self.retry_at || self.compared_in.replace(metadata.version()) == Some(metadata.version()) {
             return None;
         }
         let applied = &self.applied;
         // The metadata may lack a topic for a while. That must not revoke its partitions.
-        let names: SortedMap<Uuid, &Arc<str>> =
+        let names: BTreeMap<Uuid, &Arc<str>> =
             applied.iter().map(|(id, partition)| (*id, &partition.topic)).collect();
         let (mut wanted, mut is_complete) = (IdentifiedPartitions::new(), true);
         for topic in &self.target.as_ref()?.topic_partitions {
@@ -358,7 +358,7 @@ impl Reconciliation {
     }
 
     /// Completes the change in progress, after which the member has `owned`. Returns false if there was none.
-    fn complete(&mut self, owned: &SortedSet<TopicPartition>, now: Instant) -> bool {
+    fn complete(&mut self, owned: &BTreeSet<TopicPartition>, now: Instant) -> bool {
         let Some(mut applied) = self.applying.take() else { return false };
         if applied.len() > owned.len() {
             applied.retain(|(_, partition)| owned.contains(partition));
@@ -370,7 +370,7 @@ impl Reconciliation {
 
     /// Returns all partitions that the member has, or may take before the coordinator receives a heartbeat that is submitted now.
     /// The coordinator may give any other partition to another member (consumer_55).
-    fn reported(&self) -> SortedSet<(Uuid, i32)> {
+    fn reported(&self) -> BTreeSet<(Uuid, i32)> {
         let held = self.applied.iter().chain(self.applying.iter().flatten());
         let offered = self.target.iter().flat_map(|target| &target.topic_partitions);
         held.map(|(id, partition)| (*id, partition.partition))
@@ -380,7 +380,7 @@ impl Reconciliation {
 
     /// Returns the [`reported`](Self::reported) partitions for a heartbeat.
     fn acknowledged(&self) -> Vec<TopicPartitions> {
-        let mut topics: SortedMap<Uuid, Vec<i32>> = SortedMap::new();
+        let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         for (id, partition) in self.reported() {
             topics.entry(id).or_default().push(partition);
         }

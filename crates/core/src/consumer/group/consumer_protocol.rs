@@ -1,9 +1,9 @@
 //! The messages that members exchange through the coordinator, which does not interpret them (Kafka: `ConsumerProtocol`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::messages::{
     ConsumerProtocolAssignment, ConsumerProtocolSubscription, consumer_protocol_assignment,
     consumer_protocol_subscription,
@@ -35,8 +35,8 @@ fn decode<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {
     M::decode(&mut decoder, version)
 }
 
-fn by_topic(partitions: &[TopicPartition]) -> SortedMap<&Arc<str>, Vec<i32>> {
-    let mut topics: SortedMap<_, Vec<i32>> = SortedMap::new();
+fn by_topic(partitions: &[TopicPartition]) -> BTreeMap<&Arc<str>, Vec<i32>> {
+    let mut topics: BTreeMap<_, Vec<i32>> = BTreeMap::new();
     for TopicPartition { topic, partition } in partitions {
         topics.entry(topic).or_default().push(*partition);
     }

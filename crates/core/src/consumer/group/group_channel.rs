@@ -1,11 +1,9 @@
 //! [`GroupChannel`]: the state that the application and the driver of a member share.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
@@ -120,7 +118,7 @@ pub(super) struct ChannelState {
     /// Whether the callback of the last completed event has returned an error.
     pub(super) has_callback_failed: bool,
     /// Partitions whose `revoked` callback has returned, until they are removed. Later commits leave them out.
-    pub(super) released: SortedSet<TopicPartition>,
+    pub(super) released: BTreeSet<TopicPartition>,
     errors: VecDeque<Error>,
     pub(super) waker: Option<Waker>,
     /// The readers that wait in [`GroupChannel::poll_readable`].
@@ -282,7 +280,7 @@ impl GroupChannel {
     }
 
     /// Whether the application may have unhandled records of these partitions. If so, its next poll wakes the driver.
-    pub(super) fn is_being_handled(&self, partitions: &SortedSet<TopicPartition>) -> bool {
+    pub(super) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         let mut state = self.lock();
         if let Some(readers) = &state.readers {
             return partitions.iter().any(|partition| readers.right(partition) == Some(ReaderRight::Commit));
@@ -308,7 +306,7 @@ impl GroupChannel {
     }
 
     /// Starts reading partitions whose `assigned` callback has returned.
-    pub(super) fn open(&self, partitions: SortedSet<TopicPartition>) {
+    pub(super) fn open(&self, partitions: BTreeSet<TopicPartition>) {
         // The subscription may have changed while the coordinator made this assignment.
         self.hide_unsubscribed();
         self.buffer.open(&partitions);
@@ -316,7 +314,7 @@ impl GroupChannel {
     }
 
     /// Returns no more records of these partitions. Their offsets can still be committed.
-    pub(super) fn revoke(&self, partitions: &SortedSet<TopicPartition>) {
+    pub(super) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.revoke(partitions);
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Commit));
         self.wake_held_readers();
@@ -324,7 +322,7 @@ impl GroupChannel {
     }
 
     /// Forgets these partitions with their positions (field_31).
-    pub(super) fn remove(&self, partitions: &SortedSet<TopicPartition>) {
+    pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.remove(partitions);
         self.lock().released.clear();
         self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Nothing));
@@ -371,12 +369,12 @@ pub enum ReaderRight {
 #[derive(Debug, Default)]
 pub(super) struct PartitionReaders {
     /// The partitions to read, with the pause before a dropped reader is replaced.
-    assigned: SortedMap<TopicPartition, Duration>,
+    assigned: BTreeMap<TopicPartition, Duration>,
     /// Partitions that need a reader.
-    waiting: SortedSet<TopicPartition>,
+    waiting: BTreeSet<TopicPartition>,
     /// Partitions that need a reader from the given time on.
-    delayed: SortedSet<(Instant, TopicPartition)>,
-    readers: SortedMap<TopicPartition, ReaderRight>,
+    delayed: BTreeSet<(Instant, TopicPartition)>,
+    readers: BTreeMap<TopicPartition, ReaderRight>,
 }
 
 impl PartitionReaders {
@@ -390,7 +388,7 @@ impl PartitionReaders {
     }
 
     /// Ends the reading of partitions. Their readers keep at most `right`.
-    pub(super) fn revoke(&mut self, partitions: &SortedSet<TopicPartition>, right: ReaderRight) {
+    pub(super) fn revoke(&mut self, partitions: &BTreeSet<TopicPartition>, right: ReaderRight) {
         self.delayed.retain(|(_, partition)| !partitions.contains(partition));
         for partition in partitions {
             self.assigned.remove(partition);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 
 use super::classic_membership::ClassicMembership;
@@ -535,7 +534,7 @@ impl GroupHandle {
             ));
         }
         let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
-        let moved: SortedSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
+        let moved: BTreeSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
         positions.extend(self.unsaved_starts());
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         if !is_subscribed || state.member.has_generation() {

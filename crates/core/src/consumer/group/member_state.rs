@@ -1,9 +1,9 @@
 //! [`MemberState`]: the state that the managers of a member share, with its identity and the topics that it selects.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 
 use crate::cluster::TopicPartition;
@@ -40,11 +40,11 @@ impl GroupMetadata {
 pub(in crate::consumer) struct MemberState {
     pub(in crate::consumer) member: GroupMetadata,
     /// Partitions whose committed offsets must be fetched.
-    pub(in crate::consumer) unpositioned: SortedSet<TopicPartition>,
+    pub(in crate::consumer) unpositioned: BTreeSet<TopicPartition>,
     /// Partitions that the commit in progress may change. Their committed offsets are fetched after it.
-    pub(super) committing: SortedSet<TopicPartition>,
+    pub(super) committing: BTreeSet<TopicPartition>,
     /// Revoked partitions, until the commit of their last offsets has succeeded or failed.
-    pub(super) released: Option<SortedSet<TopicPartition>>,
+    pub(super) released: Option<BTreeSet<TopicPartition>>,
     pub(super) is_revoking: bool,
     /// Whether a classic member waits for its next generation or assignment.
     pub(super) is_joining: bool,
@@ -61,7 +61,7 @@ pub type TopicFilter = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 #[derive(Clone)]
 pub enum TopicSelection {
     /// These topics.
-    Names(SortedSet<Arc<str>>),
+    Names(BTreeSet<Arc<str>>),
     /// All topics that match, including those created later.
     Matching(TopicFilter),
     /// All topics that match this RE2 expression. Only the coordinator evaluates it (KIP-848).

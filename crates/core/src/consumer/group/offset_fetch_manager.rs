@@ -1,9 +1,8 @@
 //! [`OffsetFetchManager`]: fetches committed offsets. Kafka: a part of `CommitRequestManager`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::OffsetFetchRequest;
 
@@ -30,7 +29,7 @@ pub(super) struct CommittedCall {
 #[derive(Debug)]
 struct PositionLookup {
     token: RequestToken,
-    partitions: SortedMap<TopicPartition, FetchId>,
+    partitions: BTreeMap<TopicPartition, FetchId>,
     topic_ids: TopicIds,
 }
 
@@ -41,10 +40,10 @@ pub(super) struct OffsetFetchManager {
     new_calls: CallReceiver<CommittedCall>,
     lookup: Option<PositionLookup>,
     /// Partitions that are asked for again after the backoff.
-    failed: SortedSet<TopicPartition>,
+    failed: BTreeSet<TopicPartition>,
     retry: RetrySchedule,
     /// The application's look-ups, each with a request of its own.
-    calls: SortedMap<RequestToken, CommittedCall>,
+    calls: BTreeMap<RequestToken, CommittedCall>,
 }
 
 impl OffsetFetchManager {
@@ -53,9 +52,9 @@ impl OffsetFetchManager {
             config: Arc::clone(config),
             new_calls,
             lookup: None,
-            failed: SortedSet::new(),
+            failed: BTreeSet::new(),
             retry: RetrySchedule::default(),
-            calls: SortedMap::new(),
+            calls: BTreeMap::new(),
         }
     }
 
@@ -67,13 +66,14 @@ impl OffsetFetchManager {
     /// Fetches the committed offsets of all partitions that need one, in one request.
     fn look_up_positions(&mut self, turn: &mut ConsumerTurn<'_>) {
         let ConsumerState { group, subscription, .. } = &mut *turn.state;
-        let due = group.unpositioned.extract(|partition| !group.committing.contains(partition));
+        let due: Vec<_> =
+            group.unpositioned.extract_if(.., |partition| !group.committing.contains(partition)).collect();
         let with_id = |partition| {
             let known =
                 subscription.get(&partition).filter(|known| known.state == FetchState::AwaitCommitted)?;
             Some((partition, known.id))
         };
-        let partitions: SortedMap<TopicPartition, FetchId> = due.into_iter().filter_map(with_id).collect();
+        let partitions: BTreeMap<TopicPartition, FetchId> = due.into_iter().filter_map(with_id).collect();
         if partitions.is_empty() {
             return;
         }

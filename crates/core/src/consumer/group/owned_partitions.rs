@@ -1,8 +1,8 @@
 //! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 
 use super::group_channel::GroupChannel;
@@ -11,7 +11,7 @@ use crate::cluster::TopicPartition;
 use crate::time::Instant;
 
 /// New partitions with the ids of their topics. The classic protocol assigns by name: its ids are [`Uuid::ZERO`].
-pub(super) type AddedPartitions = SortedMap<TopicPartition, Uuid>;
+pub(super) type AddedPartitions = BTreeMap<TopicPartition, Uuid>;
 
 /// The current step of a change. The time in a step is its deadline.
 #[derive(Clone, Copy, Debug)]
@@ -33,10 +33,10 @@ enum ChangeStep {
 pub(super) struct OwnedPartitions {
     config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
-    partitions: SortedSet<TopicPartition>,
+    partitions: BTreeSet<TopicPartition>,
     step: Option<ChangeStep>,
     /// The partitions of the current step.
-    changing: SortedSet<TopicPartition>,
+    changing: BTreeSet<TopicPartition>,
     /// The partitions to add after the revocation.
     to_add: Option<AddedPartitions>,
 }
@@ -46,9 +46,9 @@ impl OwnedPartitions {
         Self {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
-            partitions: SortedSet::new(),
+            partitions: BTreeSet::new(),
             step: None,
-            changing: SortedSet::new(),
+            changing: BTreeSet::new(),
             to_add: None,
         }
     }
@@ -65,14 +65,14 @@ impl OwnedPartitions {
         }
     }
 
-    pub(super) fn get(&self) -> &SortedSet<TopicPartition> {
+    pub(super) fn get(&self) -> &BTreeSet<TopicPartition> {
         &self.partitions
     }
 
     /// Applies an assignment: first revokes partitions, if there are any, and then adds the new ones.
     pub(super) fn change(
         &mut self,
-        revoked: SortedSet<TopicPartition>,
+        revoked: BTreeSet<TopicPartition>,
         added: AddedPartitions,
         turn: &mut ConsumerTurn<'_>,
     ) {
@@ -93,7 +93,7 @@ impl OwnedPartitions {
 
     /// Revokes partitions. Polls return no more of their records. The change waits until the application has handled the records
     /// that it has, and until their offsets are committed.
-    pub(super) fn revoke(&mut self, partitions: SortedSet<TopicPartition>, turn: &mut ConsumerTurn<'_>) {
+    pub(super) fn revoke(&mut self, partitions: BTreeSet<TopicPartition>, turn: &mut ConsumerTurn<'_>) {
         self.channel.revoke(&partitions);
         turn.state.group.is_revoking = true;
         self.changing = partitions;

@@ -1,9 +1,9 @@
 //! [`SubscribedTopics`]: the topics that the application subscribes to.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 
 use super::group_channel::GroupChannel;
@@ -20,7 +20,7 @@ pub(super) struct SubscribedTopics {
     channel: Arc<GroupChannel>,
     selection: Option<TopicSelection>,
     /// The named topics, or the existing ones that a filter matches.
-    names: SortedSet<Arc<str>>,
+    names: BTreeSet<Arc<str>>,
     /// The metadata version that `names` is based on. None until the metadata is new enough for `selection`.
     resolved_for: Option<u64>,
     /// The metadata version when the subscription changed.
@@ -29,9 +29,9 @@ pub(super) struct SubscribedTopics {
     touch_at: Instant,
     missing: MissingTopics,
     /// The missing topics for which the application has got an error.
-    reported_missing: SortedSet<Arc<str>>,
+    reported_missing: BTreeSet<Arc<str>>,
     /// The topics whose refusal the application knows.
-    refused: SortedSet<Arc<str>>,
+    refused: BTreeSet<Arc<str>>,
 }
 
 impl SubscribedTopics {
@@ -40,17 +40,17 @@ impl SubscribedTopics {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
             selection: None,
-            names: SortedSet::new(),
+            names: BTreeSet::new(),
             resolved_for: None,
             selected_in: 0,
             touch_at: Instant::ORIGIN,
             missing: MissingTopics::default(),
-            reported_missing: SortedSet::new(),
-            refused: SortedSet::new(),
+            reported_missing: BTreeSet::new(),
+            refused: BTreeSet::new(),
         }
     }
 
-    pub(super) fn names(&self) -> &SortedSet<Arc<str>> {
+    pub(super) fn names(&self) -> &BTreeSet<Arc<str>> {
         &self.names
     }
 
@@ -108,10 +108,10 @@ impl SubscribedTopics {
         self.reported_missing.clear();
     }
 
-    fn resolve(&self, metadata: &Metadata) -> Option<SortedSet<Arc<str>>> {
+    fn resolve(&self, metadata: &Metadata) -> Option<BTreeSet<Arc<str>>> {
         match self.selection.as_ref()? {
             TopicSelection::Names(names) => Some(names.clone()),
-            TopicSelection::BrokerRegex(_) => Some(SortedSet::new()),
+            TopicSelection::BrokerRegex(_) => Some(BTreeSet::new()),
             TopicSelection::Matching(filter) => {
                 // The first response may belong to a request from before the subscription, which lacks most topics.
                 let is_fresh = metadata.version() > self.selected_in + u64::from(metadata.update_requested());

@@ -5,7 +5,8 @@
 //! topic got more partitions. Neither the assignment nor the leader's list of members shows that, so the new instance describes the group.
 //! Kafka's consumer does not do this (consumer_97).
 
-use milena_collections::SortedSet;
+use std::collections::BTreeSet;
+
 use milena_protocol::messages::DescribeGroupsRequest;
 use milena_protocol::messages::describe_groups_response::DescribedGroup;
 
@@ -75,7 +76,7 @@ impl SuccessorCheck {
 /// Returns the partitions that are assigned, or that another member has had. That one joins again when it has revoked them.
 ///
 /// None if the group is rebalancing, or its description is unusable.
-fn taken_partitions(group: DescribedGroup, own_id: &str) -> Option<SortedSet<TopicPartition>> {
+fn taken_partitions(group: DescribedGroup, own_id: &str) -> Option<BTreeSet<TopicPartition>> {
     if !group.error_code.is_ok() || group.group_state != "Stable" {
         return None;
     }

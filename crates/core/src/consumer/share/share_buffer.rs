@@ -1,11 +1,9 @@
 //! [`ShareBuffer`]: the state that the application and the driver share. Kafka: `ShareFetchBuffer`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
-
-use milena_collections::SortedSet;
 
 use super::acknowledgements::Acknowledgements;
 use super::acquired_batches::AcquiredBatches;
@@ -28,9 +26,9 @@ pub struct ShareState {
     /// It stays the same until the client ends.
     pub(super) member_id: String,
     pub(super) buffer: Arc<Mutex<ShareBuffer>>,
-    pub(super) assignment: SortedSet<PartitionKey>,
+    pub(super) assignment: BTreeSet<PartitionKey>,
     /// The partitions whose broker the fetcher must determine again.
-    pub(super) changed: SortedSet<PartitionKey>,
+    pub(super) changed: BTreeSet<PartitionKey>,
 }
 
 impl ShareState {
@@ -72,7 +70,7 @@ pub(super) enum SharePhase {
 #[derive(Debug, Default)]
 pub(super) struct ShareBuffer {
     pub(super) phase: SharePhase,
-    pub(super) topics: Arc<SortedSet<Arc<str>>>,
+    pub(super) topics: Arc<BTreeSet<Arc<str>>>,
     /// At most one response of each broker.
     pub(super) unread: VecDeque<AcquiredBatches>,
     /// The records of the last poll whose acknowledgement is not queued.

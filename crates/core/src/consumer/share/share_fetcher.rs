@@ -1,10 +1,10 @@
 //! [`ShareFetcher`]: fetches records from the leaders, and sends their acknowledgements. Kafka: `ShareConsumeRequestManager`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::share_fetch_response::PartitionData;
 use milena_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
@@ -37,11 +37,11 @@ type AcknowledgementEnd = (Acknowledgement, Result<LockPeriod, Error>);
 /// Keeps a session with each leader of an assigned partition.
 #[derive(Debug)]
 pub(super) struct ShareFetcher {
-    sessions: SortedMap<NodeId, ShareSession>,
+    sessions: BTreeMap<NodeId, ShareSession>,
     /// The backoffs of partitions that have failed since their last records.
-    retries: SortedMap<PartitionKey, RetrySchedule>,
+    retries: BTreeMap<PartitionKey, RetrySchedule>,
     /// When the partitions in their backoff return to a session.
-    retry_timers: SortedSet<(Instant, PartitionKey)>,
+    retry_timers: BTreeSet<(Instant, PartitionKey)>,
     lock_timeout: Duration,
     is_closing: bool,
 }
@@ -49,9 +49,9 @@ pub(super) struct ShareFetcher {
 impl ShareFetcher {
     pub(super) fn new() -> Self {
         Self {
-            sessions: SortedMap::new(),
-            retries: SortedMap::new(),
-            retry_timers: SortedSet::new(),
+            sessions: BTreeMap::new(),
+            retries: BTreeMap::new(),
+            retry_timers: BTreeSet::new(),
             lock_timeout: ASSUMED_LOCK_TIMEOUT,
             is_closing: false,
         }
@@ -418,7 +418,7 @@ struct FetchDemand<'a> {
     is_active: bool,
     has_detached: bool,
     /// The brokers with unread records.
-    unread_from: SortedSet<NodeId>,
+    unread_from: BTreeSet<NodeId>,
     /// The unread records, and those that the fetches in flight may bring.
     expected: i64,
     /// The number of brokers with assigned partitions.

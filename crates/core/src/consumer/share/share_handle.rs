@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use milena_collections::SortedSet;
 use milena_protocol::Uuid;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -38,8 +37,8 @@ impl ShareEngine {
             config: Arc::clone(&config),
             member_id: member_id.clone(),
             buffer: Arc::clone(&buffer),
-            assignment: SortedSet::new(),
-            changed: SortedSet::new(),
+            assignment: BTreeSet::new(),
+            changed: BTreeSet::new(),
         };
         let common = &config.consumer.client;
         let (engine, client) = Self::without_managers(common, MetadataTopics::Wanted, state, seed, now);

@@ -2,10 +2,10 @@
 //!
 //! Kafka: `ShareMembershipManager`, `ShareHeartbeatRequestManager`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedSet;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
@@ -40,7 +40,7 @@ pub(super) struct ShareMembership {
     coordinator: Target,
     /// None outside of the group.
     epoch: Option<i32>,
-    topics: Arc<SortedSet<Arc<str>>>,
+    topics: Arc<BTreeSet<Arc<str>>>,
     missing_topics: MissingTopics,
     /// The version of the metadata whose topic errors were reported.
     metadata_version: u64,
@@ -78,7 +78,7 @@ impl ShareMembership {
              group says otherwise"
         );
         (self.epoch, self.heartbeat_at, self.interval) = (Some(JOINING), turn.now, FIRST_INTERVAL);
-        assign(SortedSet::new(), turn);
+        assign(BTreeSet::new(), turn);
     }
 
     fn leave(&mut self, turn: &mut ShareTurn<'_>) {
@@ -93,7 +93,7 @@ impl ShareMembership {
             let request = UnsentRequest { retries_lost: true, ..request };
             self.leaving = Some(turn.client.submit(self.coordinator.clone(), request, turn.now));
         }
-        assign(SortedSet::new(), turn);
+        assign(BTreeSet::new(), turn);
     }
 
     /// Sends a heartbeat if one is due. Returns when the next one is due.
@@ -190,7 +190,7 @@ fn request(member_epoch: i32, state: &ShareState) -> ShareGroupHeartbeatRequest 
 }
 
 /// Applies an assignment at once. Returns whether it is a new one.
-fn assign(assignment: SortedSet<PartitionKey>, turn: &mut ShareTurn<'_>) -> bool {
+fn assign(assignment: BTreeSet<PartitionKey>, turn: &mut ShareTurn<'_>) -> bool {
     let is_new = assignment != turn.state.assignment;
     let old = &turn.state.assignment;
     turn.state.changed.extend(assignment.difference(old).chain(old.difference(&assignment)).copied());

@@ -1,9 +1,9 @@
 //! [`ShareSession`]: the session with one broker, and its requests. Kafka: `ShareSessionHandler`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::share_fetch_response::{LeaderIdAndEpoch, PartitionData};
 use milena_protocol::messages::{
     ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
@@ -41,7 +41,7 @@ pub(super) struct SessionRequest {
     pub(super) overdue_at: Instant,
     pub(super) acknowledgements: Vec<Acknowledgement>,
     /// The partitions that a fetch adds or forgets. None for ShareAcknowledge.
-    pub(super) changes: Option<SortedSet<PartitionKey>>,
+    pub(super) changes: Option<BTreeSet<PartitionKey>>,
 }
 
 /// The last fetch of a session.
@@ -61,11 +61,11 @@ pub(super) struct ShareSession {
     pub(super) lane: NodeLane,
     /// The epoch of the next request, or of the one in flight.
     epoch: i32,
-    wanted: SortedSet<PartitionKey>,
+    wanted: BTreeSet<PartitionKey>,
     /// The partitions that the next fetch must add or forget.
-    changes: SortedSet<PartitionKey>,
+    changes: BTreeSet<PartitionKey>,
     /// The partitions with records that this client still holds.
-    sources: SortedMap<PartitionKey, Weak<LockSource>>,
+    sources: BTreeMap<PartitionKey, Weak<LockSource>>,
     /// The acknowledgements to send, in order.
     pub(super) queue: Vec<Acknowledgement>,
     pub(super) in_flight: Option<SessionRequest>,
@@ -79,9 +79,9 @@ impl ShareSession {
         Self {
             lane: (node, Lane::Share).into(),
             epoch: OPENING,
-            wanted: SortedSet::new(),
-            changes: SortedSet::new(),
-            sources: SortedMap::new(),
+            wanted: BTreeSet::new(),
+            changes: BTreeSet::new(),
+            sources: BTreeMap::new(),
             queue: Vec::new(),
             in_flight: None,
             last_fetch: LastFetch::default(),
@@ -145,7 +145,7 @@ impl ShareSession {
     }
 
     /// Moves to the next epoch after a response. The next fetch repeats the `unconfirmed` changes.
-    pub(super) fn advance(&mut self, unconfirmed: Option<SortedSet<PartitionKey>>) {
+    pub(super) fn advance(&mut self, unconfirmed: Option<BTreeSet<PartitionKey>>) {
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         self.changes.extend(unconfirmed.into_iter().flatten());
     }
@@ -156,7 +156,7 @@ impl ShareSession {
             return Vec::new();
         }
         let is_renewal = self.queue.first().is_some_and(Acknowledgement::is_renewal);
-        let mut taken = SortedMap::new();
+        let mut taken = BTreeMap::new();
         let fits = |next: &&Acknowledgement| {
             let key = next.source.key;
             let before = taken.range((key, i64::MIN)..=(key, next.last)).next_back();
@@ -251,7 +251,7 @@ impl ShareSession {
         &mut self,
         request: ClientRequest,
         acknowledgements: Vec<Acknowledgement>,
-        changes: Option<SortedSet<PartitionKey>>,
+        changes: Option<BTreeSet<PartitionKey>>,
         turn: &mut ShareTurn<'_>,
     ) {
         let overdue_at = turn.now + request.may_wait + OVERDUE_AFTER;
@@ -276,10 +276,10 @@ impl Drop for ShareSession {
 fn batches_of<B>(
     acknowledgements: &[Acknowledgement],
     batch: impl Fn(i64, i64, Vec<i8>) -> B,
-) -> SortedMap<PartitionKey, Vec<B>> {
+) -> BTreeMap<PartitionKey, Vec<B>> {
     let mut sorted: Vec<&Acknowledgement> = acknowledgements.iter().collect();
     sorted.sort_by_key(|one| one.first);
-    let mut batches = SortedMap::<_, Vec<B>>::new();
+    let mut batches = BTreeMap::<_, Vec<B>>::new();
     for one in sorted {
         batches.entry(one.source.key).or_default().push(batch(one.first, one.last, vec![one.kind as i8]));
     }
@@ -290,7 +290,7 @@ fn by_topic_id<T, P>(
     entries: impl IntoIterator<Item = (PartitionKey, T)>,
     partition: impl Fn(i32, T) -> P,
 ) -> impl Iterator<Item = (Uuid, Vec<P>)> {
-    let mut topics = SortedMap::<_, Vec<P>>::new();
+    let mut topics = BTreeMap::<_, Vec<P>>::new();
     for ((topic_id, index), entry) in entries {
         topics.entry(topic_id).or_default().push(partition(index, entry));
     }
@@ -304,7 +304,7 @@ pub(super) struct ShareResponse {
     /// None for ShareAcknowledge.
     pub(super) fetch_throttle_ms: Option<i32>,
     pub(super) lock_timeout_ms: i32,
-    pub(super) partitions: SortedMap<PartitionKey, PartitionData>,
+    pub(super) partitions: BTreeMap<PartitionKey, PartitionData>,
     /// The new leaders.
     pub(super) endpoints: Vec<Node>,
 }
@@ -327,7 +327,7 @@ impl From<ShareFetchResponse> for ShareResponse {
 
 impl From<ShareAcknowledgeResponse> for ShareResponse {
     fn from(response: ShareAcknowledgeResponse) -> Self {
-        let mut partitions = SortedMap::new();
+        let mut partitions = BTreeMap::new();
         for topic in response.responses {
             for data in topic.partitions {
                 let (leader_id, leader_epoch) =

@@ -11,11 +11,10 @@ mod routes;
 mod transactional;
 
 use std::any::Any;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -88,7 +87,7 @@ struct InFlightProduce {
 }
 
 /// Notes that a batch no longer waits for the response to its request.
-fn take_out_of_request(requests: &mut SortedMap<RequestToken, InFlightProduce>, token: RequestToken) {
+fn take_out_of_request(requests: &mut BTreeMap<RequestToken, InFlightProduce>, token: RequestToken) {
     match requests.get_mut(&token) {
         Some(request) => request.batches -= 1,
         None => bug!("{token:?} has ended, but its batch is still in flight"),
@@ -119,7 +118,7 @@ pub struct Sender {
     suspected_memory: routes::SuspectedMemory,
     load: routes::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
-    in_flight: SortedMap<RequestToken, InFlightProduce>,
+    in_flight: BTreeMap<RequestToken, InFlightProduce>,
     /// The earliest time at which a batch can expire, or must stop growing.
     next_expiry: Instant,
     /// When to free the unused buffers, if nothing is sent before.
@@ -174,7 +173,7 @@ impl Sender {
             routes: routes::Routes::default(),
             suspected_memory: routes::SuspectedMemory::default(),
             load: routes::PartitionerLoad::default(),
-            in_flight: SortedMap::new(),
+            in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
             free_spare_at: Instant::FAR_FUTURE,
             free_topics_at: Instant::ORIGIN,
@@ -328,7 +327,7 @@ impl RequestManager<ProducerState> for Sender {
             return;
         }
         self.routes.check_invariants(&self.active, &self.partitions);
-        let mut batches: SortedMap<RequestToken, usize> = SortedMap::new();
+        let mut batches: BTreeMap<RequestToken, usize> = BTreeMap::new();
         for partition in self.active.iter().filter_map(|id| self.partitions.expected(*id)) {
             let PartitionState { queue, waiting, in_flight, .. } = partition;
             assert!(waiting.iter().is_sorted_by(|a, b| a.order < b.order), "{queue:?}: batches out of order");

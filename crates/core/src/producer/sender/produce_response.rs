@@ -1,11 +1,10 @@
 //! Handles produce responses (Kafka: `Sender.handleProduceResponse`, `completeBatch`).
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::fast::FixedState;
-use milena_collections::SortedMap;
 use milena_protocol::messages::produce_response::NodeEndpoint;
 use milena_protocol::messages::{PartitionProduceResponse, ProduceRequest};
 use milena_protocol::{ErrorCode, Uuid};
@@ -650,7 +649,7 @@ fn refusal(batch: &ProducerBatch, response: &PartitionProduceResponse) -> Outcom
         let index = u32::try_from(error.batch_index).ok().filter(|index| *index < batch.records)?;
         Some((index, text(&error.batch_index_error_message).or_else(|| text(&response.error_message))))
     });
-    let records: SortedMap<u32, _> = records.collect();
+    let records: BTreeMap<u32, _> = records.collect();
     if records.is_empty() {
         let completion = batch.completion();
         return Outcome::Failed(ProduceError::Refused {

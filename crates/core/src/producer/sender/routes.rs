@@ -1,9 +1,8 @@
 //! The leaders of the active partitions, and how batches and new records avoid former, suspected and slow ones.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::{ProducerTurn, Sender, take_out_of_request};
 use crate::cluster::Cluster;
@@ -21,7 +20,7 @@ use crate::work;
 /// The active partitions, grouped by leader.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    pub(super) nodes: SortedMap<NodeId, NodeQueue>,
+    pub(super) nodes: BTreeMap<NodeId, NodeQueue>,
     pub(super) leaderless: Vec<QueueId>,
     /// The snapshot that the routes were computed from. Compared by pointer.
     pub(super) cluster: Option<Arc<Cluster>>,
@@ -73,7 +72,7 @@ impl Routes {
     /// Panics unless each active partition has exactly one route, which leads to its leader.
     pub(super) fn check_invariants(&self, active: &[QueueId], partitions: &Partitions) {
         let with_leader = self.nodes.iter().map(|(node, queue)| (Some(*node), &queue.partitions));
-        let mut unrouted: SortedSet<QueueId> = active.iter().copied().collect();
+        let mut unrouted: BTreeSet<QueueId> = active.iter().copied().collect();
         assert_eq!((unrouted.len(), self.routed), (active.len(), active.len()), "the active partitions");
         for (node, ids) in with_leader.chain([(None, &self.leaderless)]) {
             for id in ids {
@@ -241,7 +240,7 @@ fn may_take_back(partition: &PartitionState, retries: u32) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct SuspectedMemory {
     /// The reason for each partition.
-    partitions: SortedMap<QueueId, Arc<str>>,
+    partitions: BTreeMap<QueueId, Arc<str>>,
     /// The inputs of `partitions`: the version of the routes, and the number of changes of suspicions.
     as_of: (u64, u64),
 }
@@ -283,7 +282,7 @@ impl Sender {
     }
 
     /// The partitions whose records cannot be sent, each with the reason.
-    fn find_suspected(&self, network: &NetworkClient) -> SortedMap<QueueId, Arc<str>> {
+    fn find_suspected(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
         let why = |partition: &PartitionState| match partition.leader {
             Some(leader) if network.is_suspected(leader) => {
                 Some(format!("broker {leader} ({}) does not answer", network.address(leader)))
@@ -310,7 +309,7 @@ const INTERVAL_PER_PARTITION: Duration = Duration::from_micros(50);
 #[derive(Debug, Default)]
 pub(super) struct PartitionerLoad {
     /// The topics whose partitioners currently have weights.
-    topics: SortedSet<Arc<str>>,
+    topics: BTreeSet<Arc<str>>,
     /// The number of changes of suspicions at the last update.
     as_of: u64,
     next_at: Instant,
@@ -333,7 +332,7 @@ impl Sender {
         self.load.as_of = suspicions;
         let Some(cluster) = self.routes.cluster.clone() else { return };
         let lengths = self.queue_lengths(suspects);
-        let mut loaded = SortedSet::new();
+        let mut loaded = BTreeSet::new();
         for (name, lengths) in &lengths {
             let Some(topic) = cluster.topic(name) else { continue };
             let usable = topic.available.iter().filter(|id| {
@@ -362,8 +361,8 @@ impl Sender {
     }
 
     /// The queue lengths of the topics whose partitioner is in use, or of all topics.
-    fn queue_lengths(&self, of_all: bool) -> SortedMap<Arc<str>, SortedMap<i32, u64>> {
-        let mut lengths: SortedMap<Arc<str>, SortedMap<i32, u64>> = SortedMap::new();
+    fn queue_lengths(&self, of_all: bool) -> BTreeMap<Arc<str>, BTreeMap<i32, u64>> {
+        let mut lengths: BTreeMap<Arc<str>, BTreeMap<i32, u64>> = BTreeMap::new();
         let active = self.active.iter().filter_map(|id| self.partitions.expected(*id));
         for partition in active.filter(|partition| of_all || partition.queue.partitioner.is_in_use()) {
             work::count(1);

@@ -1,9 +1,9 @@
 //! [`TransactionManager`]: sends the requests of a transactional producer to its coordinators, one at a time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::SortedMap;
 use milena_protocol::{ApiKey, ErrorCode};
 
 use super::error::is_always_fatal;
@@ -471,7 +471,7 @@ struct BrokerSupport {
 struct TransactionFeatures {
     /// The highest epoch of the finalized features, and its transaction.version.
     finalized: Option<(i64, i16)>,
-    brokers: SortedMap<NodeId, BrokerSupport>,
+    brokers: BTreeMap<NodeId, BrokerSupport>,
 }
 
 impl TransactionFeatures {

@@ -1,9 +1,9 @@
 //! A controller with several brokers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::{ErrorCode, Uuid};
 
 use crate::cluster_state::{ClusterState, PartitionRegistration};
@@ -21,7 +21,7 @@ const ID: Uuid = Uuid([b't'; 16]);
 /// A controller and its registered brokers.
 struct Cluster {
     engine: ControllerEngine,
-    brokers: SortedMap<i32, RegisteredBroker>,
+    brokers: BTreeMap<i32, RegisteredBroker>,
     next_epoch: i64,
 }
 
@@ -29,7 +29,7 @@ impl Cluster {
     /// A cluster with these brokers. They have answered all requests.
     fn of(ids: impl IntoIterator<Item = i32>) -> Self {
         let engine = elected(ClusterState::new("c".to_owned()));
-        let mut cluster = Self { engine, brokers: SortedMap::new(), next_epoch: 1 };
+        let mut cluster = Self { engine, brokers: BTreeMap::new(), next_epoch: 1 };
         cluster.join(ids);
         cluster
     }
@@ -212,7 +212,7 @@ fn stops(requests: &[ControlRequest], to: i32) -> Vec<&StopReplica> {
         .collect()
 }
 
-fn addressees(requests: &[ControlRequest]) -> SortedSet<i32> {
+fn addressees(requests: &[ControlRequest]) -> BTreeSet<i32> {
     requests.iter().map(|request| request.broker).collect()
 }
 
@@ -248,12 +248,12 @@ fn controller_14_dead_brokers_get_no_requests() {
     let requests = cluster.requests();
     assert_eq!(
         addressees(&requests),
-        SortedSet::from([1, 2]),
+        BTreeSet::from([1, 2]),
         "a broker in controlled shutdown still gets requests"
     );
     assert!(requests.iter().all(|request| request.stamp.broker_epoch == cluster.epoch(request.broker)));
     let requests = cluster.fail(&[2]);
-    assert_eq!(addressees(&requests), SortedSet::from([1]));
+    assert_eq!(addressees(&requests), BTreeSet::from([1]));
 }
 
 #[test]
@@ -695,7 +695,7 @@ fn fencing_09_alter_partition_checks_all_epochs() {
     let after = cluster.alter(1, shrunk.clone()).unwrap();
     assert_eq!((after.leader_epoch, after.partition_epoch, &after.isr[..]), (0, 1, &[1, 3][..]));
     let requests = cluster.requests();
-    assert_eq!(addressees(&requests), SortedSet::from([1, 2, 3]), "all metadata caches get the change");
+    assert_eq!(addressees(&requests), BTreeSet::from([1, 2, 3]), "all metadata caches get the change");
     assert!(requests.iter().all(is_update), "no broker gets a new role");
     assert_eq!(cluster.alter(1, shrunk), Ok(after), "a repeated request after a lost response succeeds");
     cluster.fail(&[2]);
@@ -818,7 +818,7 @@ fn failed_log_directory_moves_all_leaderships() {
     assert_eq!(of(&cluster, "u"), (NO_LEADER, vec![1]), "there is no other replica");
     assert_eq!(of(&cluster, "w"), (2, vec![2]));
     // The broker is alive, so it gets the changes, too. All brokers learn that its replicas are offline.
-    assert_eq!(addressees(&requests), SortedSet::from([1, 2, 3]));
+    assert_eq!(addressees(&requests), BTreeSet::from([1, 2, 3]));
     let update = updates(&requests, 1).last().copied().unwrap();
     assert_eq!(update.live_brokers.len(), 3);
     assert!(update.topics.iter().flat_map(|topic| &topic.partitions).all(|state| state.offline == [1]));

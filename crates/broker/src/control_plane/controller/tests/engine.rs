@@ -1,6 +1,7 @@
 //! The controller's decisions, without a broker.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use milena_protocol::{ErrorCode, Uuid};
 
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::control_plane::registry::{RegisteredBroker, RegistryState, RegistrySt
 use crate::metadata_cache::{BrokerInfo, LEADER_DURING_DELETE, MetadataUpdate};
 use crate::{Broker, BrokerConfig};
 
-fn registered(ids: impl IntoIterator<Item = i32>, epoch: i64) -> SortedMap<i32, RegisteredBroker> {
+fn registered(ids: impl IntoIterator<Item = i32>, epoch: i64) -> BTreeMap<i32, RegisteredBroker> {
     let broker = |id| {
         RegisteredBroker::new(epoch, BrokerInfo { id, rack: None, endpoints: Vec::new() }, Arc::default())
     };
@@ -43,7 +44,7 @@ fn elected(state: ClusterState, brokers: impl IntoIterator<Item = i32>) -> Contr
     elected_at(state, &registered(brokers, epoch))
 }
 
-fn elected_at(mut state: ClusterState, brokers: &SortedMap<i32, RegisteredBroker>) -> ControllerEngine {
+fn elected_at(mut state: ClusterState, brokers: &BTreeMap<i32, RegisteredBroker>) -> ControllerEngine {
     state.controller_epoch += 1;
     let config = ControllerConfig {
         node_id: 1,
@@ -347,8 +348,8 @@ async fn single_broker_becomes_the_controller_again() {
 }
 
 /// Counts the requests of each kind to each broker, and answers them.
-fn sent(engine: &mut ControllerEngine) -> SortedMap<(i32, &'static str), usize> {
-    let mut sent = SortedMap::new();
+fn sent(engine: &mut ControllerEngine) -> BTreeMap<(i32, &'static str), usize> {
+    let mut sent = BTreeMap::new();
     for effect in effects(engine) {
         let Effect::Send(request) = effect else { continue };
         let kind = match request.body {

@@ -1,10 +1,9 @@
 //! Registry, controllers and brokers with random failures, restarts and delays. Checks invariants after each step.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -33,7 +32,7 @@ struct Process {
     fence: ControlFence,
     cache: MetadataCache,
     /// Topic id, leader and leader epoch of each replica.
-    roles: SortedMap<(String, i32), (Uuid, i32, i32)>,
+    roles: BTreeMap<(String, i32), (Uuid, i32, i32)>,
     /// Whether the broker is paused: it sends no heartbeats and handles no requests.
     paused: bool,
 }
@@ -43,14 +42,14 @@ struct TestController {
     broker: i32,
     engine: ControllerEngine,
     /// Undelivered requests by broker, in order.
-    channels: SortedMap<i32, VecDeque<ControlRequest>>,
+    channels: BTreeMap<i32, VecDeque<ControlRequest>>,
 }
 
 struct World {
     rng: StdRng,
     now: Duration,
     registry: RegistryEngine,
-    processes: SortedMap<i32, Process>,
+    processes: BTreeMap<i32, Process>,
     controllers: Vec<TestController>,
     /// Duplicates of requests that are still in transit on an old connection.
     late: Vec<ControlRequest>,
@@ -63,14 +62,14 @@ struct World {
 struct History {
     last: Option<Arc<ClusterState>>,
     /// The leader in each leader epoch.
-    led: SortedMap<(Partition, i32), i32>,
+    led: BTreeMap<(Partition, i32), i32>,
     /// The highest saved leader epoch.
-    reached: SortedMap<Partition, i32>,
+    reached: BTreeMap<Partition, i32>,
     /// The accepted ISRs, by the resulting partition epoch. Such a state was not necessarily saved: the same write may contain the end of a
     /// reassignment.
-    accepted: SortedMap<(Partition, i32), Vec<i32>>,
+    accepted: BTreeMap<(Partition, i32), Vec<i32>>,
     /// Topics that have allowed unclean elections at any time.
-    unclean: SortedSet<Uuid>,
+    unclean: BTreeSet<Uuid>,
 }
 
 impl History {
@@ -131,7 +130,7 @@ impl World {
             rng: StdRng::seed_from_u64(seed),
             now: Duration::ZERO,
             registry: RegistryEngine::new(config, RegistryState::new("c".to_owned())),
-            processes: SortedMap::new(),
+            processes: BTreeMap::new(),
             controllers: Vec::new(),
             late: Vec::new(),
             next_topic: 1,
@@ -167,7 +166,7 @@ impl World {
             broker_epoch: registration.broker_epoch,
             fence: ControlFence::new(registration),
             cache: MetadataCache::new("c"),
-            roles: SortedMap::new(),
+            roles: BTreeMap::new(),
             paused: false,
         };
         self.processes.insert(id, process);
@@ -228,7 +227,7 @@ impl World {
             assert_eq!(controller.epoch, state.controller_epoch);
             self.controllers.retain(|controller| controller.broker != id);
             let engine = ControllerEngine::elected(config(id), state);
-            self.controllers.push(TestController { broker: id, engine, channels: SortedMap::new() });
+            self.controllers.push(TestController { broker: id, engine, channels: BTreeMap::new() });
         }
     }
 
@@ -497,7 +496,7 @@ impl World {
         for process in self.processes.values() {
             let cache = process.cache.load();
             assert!(cache.brokers().map(|broker| broker.id).eq(1..=BROKERS));
-            let known: SortedMap<String, Uuid> = cache.topics().map(|t| (t.name.to_string(), t.id)).collect();
+            let known: BTreeMap<String, Uuid> = cache.topics().map(|t| (t.name.to_string(), t.id)).collect();
             assert_eq!(known, state.topics.iter().map(|(name, t)| (name.clone(), t.id)).collect());
             for (name, topic) in &state.topics {
                 let cached = cache.topic(name).unwrap();

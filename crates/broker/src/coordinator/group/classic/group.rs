@@ -1,9 +1,9 @@
 //! [`ClassicGroup`]: the state machine of one group of the classic protocol (Kafka: `ClassicGroup`).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::GroupMetadataValue;
 use tokio::time::Instant;
@@ -80,11 +80,11 @@ pub(crate) struct ClassicGroup {
     pub(super) protocol_type: Option<String>,
     pub(super) protocol: Option<String>,
     leader: Option<String>,
-    pub(super) members: SortedMap<String, Member>,
+    pub(super) members: BTreeMap<String, Member>,
     /// Member ids that were assigned, and with which no member has joined yet.
-    pending: SortedMap<String, PendingMember>,
+    pending: BTreeMap<String, PendingMember>,
     /// Member ids by instance id, for the static members in `members`.
-    instances: SortedMap<String, String>,
+    instances: BTreeMap<String, String>,
     pending_write: Option<PendingWrite>,
     responses: Vec<GroupResponse>,
     memory: GroupMemory,
@@ -108,9 +108,9 @@ impl ClassicGroup {
             protocol_type: None,
             protocol: None,
             leader: None,
-            members: SortedMap::new(),
-            pending: SortedMap::new(),
-            instances: SortedMap::new(),
+            members: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            instances: BTreeMap::new(),
             pending_write: None,
             responses: Vec::new(),
             memory: memory.clone(),
@@ -726,9 +726,9 @@ impl ClassicGroup {
     fn choose_protocol(&self) -> Option<String> {
         let first = self.members.values().next()?;
         let all_know = |name: &str| self.members.values().all(|member| member.knows(name));
-        let candidates: SortedSet<&str> =
+        let candidates: BTreeSet<&str> =
             first.protocols.iter().map(|(name, _)| name.as_str()).filter(|name| all_know(name)).collect();
-        let mut votes: SortedMap<&str, usize> = SortedMap::new();
+        let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let choice =
                 member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| candidates.contains(n));
@@ -740,7 +740,7 @@ impl ClassicGroup {
 
     /// Stores the leader's assignments. Members receive them when the group's record is in the log.
     fn take_assignments(&mut self, assignments: &[(String, Bytes)]) {
-        let assignments: SortedMap<&String, &Bytes> =
+        let assignments: BTreeMap<&String, &Bytes> =
             assignments.iter().map(|(id, assignment)| (id, assignment)).collect();
         for (id, member) in self.members.iter_mut() {
             // A member that the leader leaves out has no partitions.

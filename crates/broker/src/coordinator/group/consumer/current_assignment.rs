@@ -1,8 +1,8 @@
 //! [`CurrentAssignment`]: the partitions that a member holds, and its next step towards the target (Kafka: `CurrentAssignmentBuilder`).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use milena_protocol::messages::consumer_group_current_member_assignment_value::{
     ConsumerGroupCurrentMemberAssignmentValue, TopicPartitions,
@@ -10,7 +10,7 @@ use milena_protocol::messages::consumer_group_current_member_assignment_value::{
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as RequestedPartitions;
 
 /// Partitions, each with the member epoch in which the member got it (KIP-1251).
-type AssignmentEpochs = SortedMap<TopicIdPartition, i32>;
+type AssignmentEpochs = BTreeMap<TopicIdPartition, i32>;
 
 /// How far a member is from its target. The numbers are those of the record. Kafka: `MemberState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +41,8 @@ impl CurrentAssignment {
             epoch: 0,
             previous_epoch: 0,
             state: ReconciliationState::Stable,
-            assigned: SortedMap::new(),
-            revoking: SortedMap::new(),
+            assigned: BTreeMap::new(),
+            revoking: BTreeMap::new(),
         }
     }
 
@@ -103,7 +103,7 @@ impl CurrentAssignment {
             }
         }
         let previous_epoch = if self.epoch == target_epoch { self.previous_epoch } else { self.epoch };
-        Self { epoch: target_epoch, previous_epoch, state, assigned, revoking: SortedMap::new() }
+        Self { epoch: target_epoch, previous_epoch, state, assigned, revoking: BTreeMap::new() }
     }
 }
 
@@ -153,7 +153,7 @@ impl From<ConsumerGroupCurrentMemberAssignmentValue> for CurrentAssignment {
 /// A topic id and a partition number.
 pub(crate) type TopicIdPartition = (Uuid, i32);
 
-pub(crate) type PartitionSet = SortedSet<TopicIdPartition>;
+pub(crate) type PartitionSet = BTreeSet<TopicIdPartition>;
 
 /// The partitions that a member reports as its own. None if the request does not list them.
 #[derive(Debug, Clone, Copy)]

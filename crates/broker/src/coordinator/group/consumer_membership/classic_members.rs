@@ -4,11 +4,11 @@
 //! A JoinGroup reports the owned partitions like a ConsumerGroupHeartbeat, and the SyncGroup after it fetches the assignment. A
 //! Heartbeat returns REBALANCE_IN_PROGRESS whenever the member can make a step towards its target.
 
+use std::collections::BTreeMap;
 use std::iter::repeat;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use milena_protocol::messages::consumer_group_member_metadata_value::{
@@ -200,8 +200,7 @@ fn upgrade<'a>(
     }
     // Members only get assignments that are in the log, and they may keep them during a rebalance.
     let written = context.state.classic(group_id).into_iter().flat_map(|record| &record.members);
-    let assignments: SortedMap<_, _> =
-        written.map(|member| (&member.member_id, &member.assignment)).collect();
+    let assignments: BTreeMap<_, _> = written.map(|member| (&member.member_id, &member.assignment)).collect();
     let epoch = classic.generation();
     let mut draft = GroupDraft::create(group_id, epoch.max(INITIAL_EPOCH));
     let mut owners = Vec::new();
@@ -227,7 +226,7 @@ fn upgrade<'a>(
     // Between the two rounds of a cooperative rebalance, members still own partitions that are in no assignment.
     for (id, owned) in owners {
         let owned = owned.into_iter().flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
-        let revoking: SortedMap<_, _> =
+        let revoking: BTreeMap<_, _> =
             owned.filter(|partition| !draft.group.is_held(partition)).zip(repeat(epoch)).collect();
         if !revoking.is_empty() {
             let state = ReconciliationState::UnrevokedPartitions;

@@ -3,9 +3,9 @@
 //! A change has three steps. A `begin_` operation writes the intent and returns a [`ShareStateChange`]. The caller sends it to the share
 //! coordinators. Then [`complete`] writes the result. A group has one change at a time.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::AlterShareGroupOffsetsRequestTopic;
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -33,7 +33,7 @@ pub(crate) struct ShareStateChange {
     pub(crate) initialized: PartitionSet,
     /// Those of `initialized` that are new in a topic which the group knows. They start at offset 0 (KAFKA-20742).
     pub(crate) added: PartitionSet,
-    pub(crate) start_offsets: SortedMap<TopicIdPartition, i64>,
+    pub(crate) start_offsets: BTreeMap<TopicIdPartition, i64>,
 }
 
 /// Returns a draft of the share group with this id, or of a new one.
@@ -74,7 +74,7 @@ fn existing_topics(context: &GroupContext<'_>, group_id: &str) -> ShareTopics {
 pub(crate) fn initialized_partitions(
     context: &GroupContext<'_>,
     group_id: &str,
-) -> SortedMap<String, SortedSet<i32>> {
+) -> BTreeMap<String, BTreeSet<i32>> {
     let topics =
         existing_topics(context, group_id).into_values().filter(|topic| !topic.initialized.is_empty());
     topics.map(|topic| (topic.name, topic.initialized)).collect()
@@ -134,7 +134,7 @@ pub(crate) fn begin_alter(
 pub(crate) fn begin_delete(
     context: &mut GroupContext<'_>,
     group_id: &str,
-    names: Option<&SortedSet<String>>,
+    names: Option<&BTreeSet<String>>,
 ) -> Result<ShareStateChange, ErrorCode> {
     find_empty(context, group_id)?;
     let mut plan = ChangePlan::new(context, group_id)?;

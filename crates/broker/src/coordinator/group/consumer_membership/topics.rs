@@ -1,7 +1,8 @@
 //! The topics of a consumer group in the cluster: their ids, names and sizes.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::Uuid;
 use milena_protocol::messages::consumer_protocol_assignment::{ConsumerProtocolAssignment, TopicPartition};
 
@@ -28,7 +29,7 @@ pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -
             continue;
         }
         for partition in &topic.partitions {
-            let racks: SortedSet<_> =
+            let racks: BTreeSet<_> =
                 partition.replicas.iter().filter_map(|id| context.racks.get(id)).collect();
             racks.into_iter().for_each(|rack| add(rack.as_bytes()));
             add(b";");
@@ -47,7 +48,7 @@ pub(super) fn topic_sizes(
     cluster: &ClusterState,
     group: &ConsumerGroup,
     member: &ConsumerMember,
-) -> SortedMap<Uuid, usize> {
+) -> BTreeMap<Uuid, usize> {
     let topics = group.topics_of(member).filter_map(|name| cluster.topics.get(name));
     topics.map(|topic| (topic.id, topic.partitions.len())).collect()
 }
@@ -55,7 +56,7 @@ pub(super) fn topic_sizes(
 /// The names of the topics in a group's assignments.
 pub(super) struct AssignedTopicNames<'a> {
     cluster: &'a ClusterState,
-    subscribed: SortedMap<Uuid, &'a String>,
+    subscribed: BTreeMap<Uuid, &'a String>,
 }
 
 impl<'a> AssignedTopicNames<'a> {

@@ -1,7 +1,8 @@
 //! [`ShareGroup`]: the state of one share group, and its records in `__consumer_offsets`, in Kafka's own format.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::share_group_current_member_assignment_value::TopicPartitions;
 use milena_protocol::messages::share_group_state_partition_metadata_value::{TopicInfo, TopicPartitionsInfo};
 use milena_protocol::messages::share_group_target_assignment_member_value::TopicPartition;
@@ -18,14 +19,14 @@ use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, enco
 const PARTITION_BYTES: usize = 300;
 
 /// The topics for which share coordinators may have state of a group.
-pub(crate) type ShareTopics = SortedMap<Uuid, ShareTopic>;
+pub(crate) type ShareTopics = BTreeMap<Uuid, ShareTopic>;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ShareTopic {
     pub(crate) name: String,
-    pub(crate) initializing: SortedSet<i32>,
+    pub(crate) initializing: BTreeSet<i32>,
     /// Only these partitions can be assigned.
-    pub(crate) initialized: SortedSet<i32>,
+    pub(crate) initialized: BTreeSet<i32>,
     /// Whether a deletion has begun. It must be completed before the topic is initialized again.
     pub(crate) is_deleting: bool,
 }
@@ -199,7 +200,7 @@ pub(crate) fn to_member(value: ShareGroupMemberMetadataValue) -> ConsumerMember 
 fn topics_to_value(topics: &ShareTopics) -> ShareGroupStatePartitionMetadataValue {
     let mut value = ShareGroupStatePartitionMetadataValue::default();
     for (&topic_id, topic) in topics {
-        let listed = |partitions: &SortedSet<i32>| {
+        let listed = |partitions: &BTreeSet<i32>| {
             let (topic_name, partitions) = (topic.name.clone(), Vec::from_iter(partitions.clone()));
             (!partitions.is_empty()).then_some(TopicPartitionsInfo { topic_id, topic_name, partitions })
         };

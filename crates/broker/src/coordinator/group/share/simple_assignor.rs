@@ -1,7 +1,8 @@
 //! The assignor `simple`. Each partition first gets one member, as with `uniform`. Each member that is left over then joins a
 //! partition with the fewest members.
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::Uuid;
 
 use crate::configs::ConsumerGroupAssignor;
@@ -23,10 +24,10 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     });
     let mut targets = consumer::assign(ConsumerGroupAssignor::Uniform, &owners.collect::<Vec<_>>());
 
-    let mut unassigned: SortedSet<usize> =
+    let mut unassigned: BTreeSet<usize> =
         (0..members.len()).filter(|index| targets[*index].is_empty()).collect();
     // For each topic, the number of additional members and the number of each partition.
-    let mut loads = SortedMap::<Uuid, SortedSet<(usize, i32)>>::new();
+    let mut loads = BTreeMap::<Uuid, BTreeSet<(usize, i32)>>::new();
     for (topic_id, size) in unassigned.iter().flat_map(|index| &members[*index].topics) {
         loads.entry(*topic_id).or_insert_with(|| std::iter::repeat_n(0, *size).zip(0..).collect());
     }

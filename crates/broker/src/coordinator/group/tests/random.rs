@@ -1,7 +1,7 @@
 //! Random requests, refused writes, stalled followers and changes of the coordinator. The harness compares the state with the
 //! log after every turn. This test checks that all members of a generation get the assignment of the same leader.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
 
 use super::*;
 
@@ -40,7 +40,7 @@ struct Client {
 
 /// The member that made the assignment of each generation.
 #[derive(Default)]
-struct Assignors(SortedMap<i32, String>);
+struct Assignors(BTreeMap<i32, String>);
 
 impl Assignors {
     /// Checks that all members of a generation have the assignment of one leader.

@@ -1,6 +1,7 @@
 //! Share groups.
 
-use milena_collections::SortedMap;
+use std::collections::BTreeMap;
+
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use super::*;
@@ -103,7 +104,7 @@ fn share_19_assignment_is_even_and_moves_little() {
             } else {
                 targets.remove(step % targets.len());
             }
-            let topics = SortedMap::from([(Uuid([1; 16]), partitions)]);
+            let topics = BTreeMap::from([(Uuid([1; 16]), partitions)]);
             let members = targets.iter().map(|target| Subscriber {
                 member_id: "",
                 instance_id: None,

@@ -1,8 +1,8 @@
 //! The rights that each API needs, in all of its versions. Kafka: `AuthorizerIntegrationTest`.
 
+use std::collections::BTreeSet;
 use std::ops::RangeBounds;
 
-use milena_collections::SortedSet;
 use milena_security::acl::{AclPermission, ResourceType};
 
 use super::*;
@@ -11,7 +11,7 @@ use crate::kafka_apis::{APIS, row_of};
 
 struct RightsTable {
     broker: Broker,
-    unchecked: SortedSet<(&'static str, i16)>,
+    unchecked: BTreeSet<(&'static str, i16)>,
 }
 
 fn everything() -> impl Iterator<Item = AclBinding> {

@@ -1,10 +1,11 @@
 //! The fetcher alone, with hand-made responses.
 
+use std::collections::BTreeMap;
+
 use crate::replica_manager::replica::*;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::SortedMap;
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -21,7 +22,7 @@ const BACKOFF: Duration = Duration::from_millis(5);
 /// Logs that record all changes.
 #[derive(Default)]
 struct Logs {
-    ends: SortedMap<TopicPartition, LogEnd>,
+    ends: BTreeMap<TopicPartition, LogEnd>,
     done: Vec<String>,
     is_over_quota: bool,
 }
@@ -168,7 +169,7 @@ fn response_for_an_old_epoch_or_log_end_is_ignored() {
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
     let epochs =
         request.topics[0].partitions.iter().map(|asked| (asked.partition, asked.current_leader_epoch));
-    assert_eq!(epochs.collect::<SortedMap<_, _>>(), SortedMap::from([(0, 4), (1, 3)]));
+    assert_eq!(epochs.collect::<BTreeMap<_, _>>(), BTreeMap::from([(0, 4), (1, 3)]));
 }
 
 #[test]

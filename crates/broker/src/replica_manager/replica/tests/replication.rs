@@ -2,12 +2,11 @@
 //!
 //! The checks look only at logs, high watermarks and acknowledged records.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_collections::{SortedMap, SortedSet};
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -204,7 +203,7 @@ struct Waiting {
 /// The real controller, with its undelivered requests to each broker, in order.
 struct Controller {
     engine: ControllerEngine,
-    queues: SortedMap<i32, VecDeque<(RequestId, i64, Option<Roles>)>>,
+    queues: BTreeMap<i32, VecDeque<(RequestId, i64, Option<Roles>)>>,
 }
 
 struct Cluster {
@@ -212,15 +211,15 @@ struct Cluster {
     controller: Option<Controller>,
     rng: SmallRng,
     now: Duration,
-    brokers: SortedMap<i32, Broker>,
+    brokers: BTreeMap<i32, Broker>,
     roles: Roles,
     next_broker_epoch: i64,
     waiting: Vec<Waiting>,
-    acknowledged: SortedMap<i64, Vec<u8>>,
+    acknowledged: BTreeMap<i64, Vec<u8>>,
     produced: u64,
     unclean: bool,
     /// The last high watermark of each leader by its epoch.
-    high_watermarks: SortedMap<i32, i64>,
+    high_watermarks: BTreeMap<i32, i64>,
 }
 
 impl Cluster {
@@ -250,10 +249,10 @@ impl Cluster {
             roles,
             next_broker_epoch: 10,
             waiting: Vec::new(),
-            acknowledged: SortedMap::new(),
+            acknowledged: BTreeMap::new(),
             produced: 0,
             unclean: false,
-            high_watermarks: SortedMap::new(),
+            high_watermarks: BTreeMap::new(),
         };
         for broker in cluster.brokers.values_mut() {
             broker.local = Some(Local::open(&broker.fs, broker.id, 0));
@@ -277,7 +276,7 @@ impl Cluster {
         };
         let state = ClusterState::new("cluster".to_owned());
         let engine = ControllerEngine::elected(config, state.into());
-        cluster.controller = Some(Controller { engine, queues: SortedMap::new() });
+        cluster.controller = Some(Controller { engine, queues: BTreeMap::new() });
         cluster.report_live_brokers();
         let topic = CreateTopic {
             name: "t".to_owned(),
@@ -650,9 +649,9 @@ impl Cluster {
     }
 
     fn is_whole(&self) -> bool {
-        let ends: SortedSet<i64> =
+        let ends: BTreeSet<i64> =
             self.brokers.values().map(|b| b.local.as_ref().unwrap().log.log_end_offset()).collect();
-        let marks: SortedSet<i64> =
+        let marks: BTreeSet<i64> =
             self.brokers.values().map(|b| b.local.as_ref().unwrap().state.high_watermark()).collect();
         ends.len() == 1 && marks == ends && self.roles.isr.len() == IDS.len()
     }
@@ -764,7 +763,7 @@ fn replication_28_logs_become_equal_after_unclean_elections() {
             cluster.check_leaders();
         }
         cluster.heal();
-        let logs: SortedSet<Bytes> =
+        let logs: BTreeSet<Bytes> =
             cluster.brokers.values().map(|broker| broker.local.as_ref().unwrap().read_to(i64::MAX)).collect();
         assert_eq!(logs.len(), 1, "seed {seed}");
     }

@@ -1,6 +1,6 @@
 //! What both sticky assignors know before they start: the claims of the members, and which racks match (KIP-881).
 
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{AssignableTopics, GroupMember, racks_matter};
 use crate::cluster::TopicPartition;
@@ -9,9 +9,9 @@ use crate::cluster::TopicPartition;
 #[derive(Debug)]
 pub(super) struct Claims {
     /// In the order of the members.
-    pub(super) owned: Vec<SortedSet<TopicPartition>>,
+    pub(super) owned: Vec<BTreeSet<TopicPartition>>,
     /// Partitions that two members claim for the same generation. None of them keeps the partition.
-    pub(super) disputed: SortedSet<TopicPartition>,
+    pub(super) disputed: BTreeSet<TopicPartition>,
     pub(super) newest_generation: i32,
 }
 
@@ -21,8 +21,8 @@ const NO_GENERATION: i32 = -1;
 impl Claims {
     /// Compares the claims of all members in this order. The newer generation wins.
     pub(super) fn new(members: &[GroupMember], order: &[usize], topics: &AssignableTopics) -> Self {
-        let mut owned = vec![SortedSet::new(); members.len()];
-        let (mut disputed, mut owners) = (SortedSet::new(), SortedMap::<&TopicPartition, usize>::new());
+        let mut owned = vec![BTreeSet::new(); members.len()];
+        let (mut disputed, mut owners) = (BTreeSet::new(), BTreeMap::<&TopicPartition, usize>::new());
         let generation_of = |index: usize| members[index].generation.unwrap_or(NO_GENERATION);
         for &index in order {
             for partition in members[index].owned.iter().filter(|claim| topics.contains(claim)) {
@@ -84,7 +84,7 @@ impl<'a> RackMatch<'a> {
         if !self.is_used() {
             return;
         }
-        let mut in_rack: SortedMap<&str, usize> = SortedMap::new();
+        let mut in_rack: BTreeMap<&str, usize> = BTreeMap::new();
         for rack in self.racks.iter().flatten() {
             *in_rack.entry(rack).or_default() += 1;
         }

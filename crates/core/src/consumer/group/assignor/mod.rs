@@ -18,8 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use milena_collections::{SortedMap, SortedSet};
-
 use crate::cluster::{Cluster, TopicPartition};
 
 /// An assignment strategy from partition.assignment.strategy.
@@ -108,7 +106,7 @@ pub type ReplicaRacks = BTreeSet<Arc<str>>;
 
 /// The existing topics with the racks of each partition's replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AssignableTopics(SortedMap<Arc<str>, Vec<ReplicaRacks>>);
+pub struct AssignableTopics(BTreeMap<Arc<str>, Vec<ReplicaRacks>>);
 
 impl AssignableTopics {
     /// The topics that exist in the cluster.
@@ -171,9 +169,9 @@ fn members_in_order(members: &[GroupMember]) -> Vec<usize> {
 /// Whether the racks of the members have an effect: there are replicas in these racks, and not all partitions have replicas in the same
 /// racks.
 fn racks_matter<'a>(
-    member_racks: &SortedSet<&str>,
+    member_racks: &BTreeSet<&str>,
     mut partitions: impl Iterator<Item = &'a ReplicaRacks> + Clone,
 ) -> bool {
-    let all: SortedSet<&str> = partitions.clone().flatten().map(AsRef::as_ref).collect();
+    let all: BTreeSet<&str> = partitions.clone().flatten().map(AsRef::as_ref).collect();
     member_racks.intersection(&all).next().is_some() && !partitions.all(|racks| racks.len() == all.len())
 }

@@ -1,8 +1,7 @@
 //! The range assignor.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::{AssignableTopics, GroupMember, ReplicaRacks, members_in_order, racks_matter};
 use crate::cluster::TopicPartition;
@@ -11,7 +10,7 @@ use crate::cluster::TopicPartition;
 /// partitions with a replica in the member's rack. If several topics have the same members and the same number of partitions, a member gets
 /// the same partition ids of all of them.
 pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Vec<Vec<TopicPartition>> {
-    let mut candidates: SortedMap<&Arc<str>, Vec<usize>> = SortedMap::new();
+    let mut candidates: BTreeMap<&Arc<str>, Vec<usize>> = BTreeMap::new();
     for index in members_in_order(members) {
         for topic in &members[index].topics {
             let candidates = candidates.entry(topic).or_default();
@@ -36,7 +35,7 @@ pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Vec<
 }
 
 fn match_racks(shares: &mut [TopicShares<'_>], assigned: &mut [Vec<TopicPartition>]) {
-    let mut alike: SortedMap<(Vec<usize>, usize), Vec<&mut TopicShares<'_>>> = SortedMap::new();
+    let mut alike: BTreeMap<(Vec<usize>, usize), Vec<&mut TopicShares<'_>>> = BTreeMap::new();
     for topic in shares {
         let members = topic.members.iter().map(|member| member.index).collect();
         alike.entry((members, topic.racks.len())).or_default().push(topic);
@@ -97,7 +96,7 @@ struct TopicShares<'a> {
     topic: &'a Arc<str>,
     racks: &'a [ReplicaRacks],
     members: Vec<TopicMember<'a>>,
-    unassigned: SortedSet<usize>,
+    unassigned: BTreeSet<usize>,
     /// The minimum number of partitions per member.
     share: usize,
     /// The number of members that may still get one more.

@@ -1,8 +1,6 @@
 //! The sticky assignors for members with the same topics. The sizes differ by at most one, with the minimum number of movements.
 
-use std::collections::VecDeque;
-
-use milena_collections::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::claims::{Claims, RackMatch};
 use super::java_order::iteration_order;
@@ -16,7 +14,7 @@ pub(super) struct StickyAssignment {
     /// The partitions of each member.
     pub(super) assigned: Vec<Vec<TopicPartition>>,
     /// The partitions with a new owner. `None` if they were not determined.
-    transferred: Option<SortedSet<TopicPartition>>,
+    transferred: Option<BTreeSet<TopicPartition>>,
 }
 
 impl StickyAssignment {
@@ -33,11 +31,11 @@ impl StickyAssignment {
     }
 
     /// The partitions that move from one member to another.
-    fn moved_from(&self, members: &[GroupMember]) -> SortedSet<TopicPartition> {
-        let (mut given_up, mut added) = (SortedSet::new(), SortedSet::new());
+    fn moved_from(&self, members: &[GroupMember]) -> BTreeSet<TopicPartition> {
+        let (mut given_up, mut added) = (BTreeSet::new(), BTreeSet::new());
         for (member, assigned) in members.iter().zip(&self.assigned) {
-            let owned: SortedSet<&TopicPartition> = member.owned.iter().collect();
-            let assigned: SortedSet<&TopicPartition> = assigned.iter().collect();
+            let owned: BTreeSet<&TopicPartition> = member.owned.iter().collect();
+            let assigned: BTreeSet<&TopicPartition> = assigned.iter().collect();
             given_up.extend(owned.difference(&assigned).copied());
             added.extend(assigned.difference(&owned).copied());
         }
@@ -49,7 +47,7 @@ pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Stic
     let order = iteration_order(members.iter().map(|member| member.id.as_str()));
     let claims = Claims::new(members, &order, topics);
     let racks = RackMatch::new(members, topics);
-    let wanted: Vec<SortedSet<_>> = members.iter().map(|member| member.topics.iter().collect()).collect();
+    let wanted: Vec<BTreeSet<_>> = members.iter().map(|member| member.topics.iter().collect()).collect();
     if wanted.windows(2).any(|pair| pair[0] != pair[1]) {
         return StickyAssignment::new(sticky_general::assign(members, topics, claims, &racks));
     }
@@ -75,8 +73,8 @@ struct EqualShares<'a> {
     larger_shares: usize,
     assigned: Vec<Vec<TopicPartition>>,
     /// Partitions that a member must release, unless they are assigned to it again.
-    given_up: SortedMap<TopicPartition, usize>,
-    transferred: SortedSet<TopicPartition>,
+    given_up: BTreeMap<TopicPartition, usize>,
+    transferred: BTreeSet<TopicPartition>,
     below_min: Vec<usize>,
     at_min: VecDeque<usize>,
 }
@@ -98,8 +96,8 @@ impl<'a> EqualShares<'a> {
             max_share: total.div_ceil(count),
             larger_shares: total % count,
             assigned: vec![Vec::new(); count],
-            given_up: SortedMap::new(),
-            transferred: SortedSet::new(),
+            given_up: BTreeMap::new(),
+            transferred: BTreeSet::new(),
             below_min: Vec::new(),
             at_min: VecDeque::new(),
         }
@@ -135,7 +133,7 @@ impl<'a> EqualShares<'a> {
     }
 
     fn assign_rest(&mut self) {
-        let assigned: SortedSet<&TopicPartition> = self.assigned.iter().flatten().collect();
+        let assigned: BTreeSet<&TopicPartition> = self.assigned.iter().flatten().collect();
         let mut unassigned: Vec<TopicPartition> =
             self.topics.partitions().filter(|partition| !assigned.contains(partition)).collect();
         let members = self.members;

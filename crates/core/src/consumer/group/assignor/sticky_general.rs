@@ -1,8 +1,7 @@
 //! The sticky assignors for members with different topics. The result is as balanced as the subscriptions allow.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-use milena_collections::{SortedMap, SortedSet};
 
 use super::claims::{Claims, RackMatch};
 use super::java_order::{JavaPartitionSet, iteration_order};
@@ -52,8 +51,8 @@ pub(super) fn assign(
 }
 
 /// The owners of partitions in earlier generations. A partition moves back to such an owner if that improves the balance.
-fn earlier_owners(members: &[GroupMember], newest_generation: i32) -> SortedMap<&TopicPartition, usize> {
-    let mut owners: SortedMap<&TopicPartition, (i32, usize)> = SortedMap::new();
+fn earlier_owners(members: &[GroupMember], newest_generation: i32) -> BTreeMap<&TopicPartition, usize> {
+    let mut owners: BTreeMap<&TopicPartition, (i32, usize)> = BTreeMap::new();
     for index in iteration_order(members.iter().map(|member| member.id.as_str())) {
         let generation = members[index].generation.unwrap_or(-1);
         if generation >= newest_generation {
@@ -75,17 +74,17 @@ struct Balancer<'a> {
     members: &'a [GroupMember],
     topics: &'a AssignableTopics,
     /// The members that have subscribed to each topic.
-    candidates: SortedMap<&'a Arc<str>, SortedSet<usize>>,
-    assigned: Vec<SortedSet<TopicPartition>>,
-    owners: SortedMap<TopicPartition, usize>,
+    candidates: BTreeMap<&'a Arc<str>, BTreeSet<usize>>,
+    assigned: Vec<BTreeSet<TopicPartition>>,
+    owners: BTreeMap<TopicPartition, usize>,
     /// The members that can still get or release partitions, sorted by size: the number of partitions, the member id, and the index.
-    by_size: SortedSet<(usize, &'a str, usize)>,
+    by_size: BTreeSet<(usize, &'a str, usize)>,
 }
 
 impl<'a> Balancer<'a> {
     fn new(members: &'a [GroupMember], topics: &'a AssignableTopics) -> Self {
-        let mut candidates: SortedMap<_, SortedSet<usize>> =
-            topics.0.keys().map(|topic| (topic, SortedSet::new())).collect();
+        let mut candidates: BTreeMap<_, BTreeSet<usize>> =
+            topics.0.keys().map(|topic| (topic, BTreeSet::new())).collect();
         for (index, member) in members.iter().enumerate() {
             for topic in &member.topics {
                 if let Some(candidates) = candidates.get_mut(topic) {
@@ -97,8 +96,8 @@ impl<'a> Balancer<'a> {
             members,
             topics,
             candidates,
-            assigned: vec![SortedSet::new(); members.len()],
-            owners: SortedMap::new(),
+            assigned: vec![BTreeSet::new(); members.len()],
+            owners: BTreeMap::new(),
             by_size: members.iter().enumerate().map(|(index, member)| (0, &*member.id, index)).collect(),
         }
     }
@@ -112,7 +111,7 @@ impl<'a> Balancer<'a> {
     }
 
     /// Changes the partitions of a member, and updates `by_size`.
-    fn update(&mut self, member: usize, change: impl FnOnce(&mut SortedSet<TopicPartition>)) {
+    fn update(&mut self, member: usize, change: impl FnOnce(&mut BTreeSet<TopicPartition>)) {
         let id = self.members[member].id.as_str();
         let takes_part = self.by_size.remove(&(self.size(member), id, member));
         change(&mut self.assigned[member]);
@@ -179,7 +178,7 @@ impl<'a> Balancer<'a> {
     fn balance(
         &mut self,
         partitions: &[TopicPartition],
-        earlier: &SortedMap<&TopicPartition, usize>,
+        earlier: &BTreeMap<&TopicPartition, usize>,
         movements: &mut PartitionMovements,
     ) {
         let (mut has_moved, mut detours_left) = (true, self.owners.len());
@@ -222,8 +221,8 @@ type Route = (usize, usize);
 /// moves back instead.
 #[derive(Debug, Default)]
 struct PartitionMovements {
-    routes: SortedMap<TopicPartition, Route>,
-    by_route: SortedMap<(Arc<str>, Route), JavaPartitionSet>,
+    routes: BTreeMap<TopicPartition, Route>,
+    by_route: BTreeMap<(Arc<str>, Route), JavaPartitionSet>,
 }
 
 impl PartitionMovements {

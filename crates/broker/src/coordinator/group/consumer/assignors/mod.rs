@@ -4,10 +4,9 @@
 mod tests;
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use foldhash::HashMap;
-use milena_collections::SortedMap;
 use milena_protocol::Uuid;
 
 use super::current_assignment::PartitionSet;
@@ -28,7 +27,7 @@ pub(crate) struct Subscriber<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
     /// The subscribed topics that exist, with their numbers of partitions.
-    pub(crate) topics: SortedMap<Uuid, usize>,
+    pub(crate) topics: BTreeMap<Uuid, usize>,
     /// The member's part of the last target assignment.
     pub(crate) target: &'a PartitionSet,
 }
@@ -37,8 +36,8 @@ pub(crate) struct Subscriber<'a> {
 pub(super) type MemberIndex = usize;
 
 /// Returns the subscribers of each topic, by topic id and number of partitions.
-pub(super) fn subscribers_by_topic(members: &[Subscriber<'_>]) -> SortedMap<(Uuid, usize), Vec<MemberIndex>> {
-    let mut topics = SortedMap::<_, Vec<_>>::new();
+pub(super) fn subscribers_by_topic(members: &[Subscriber<'_>]) -> BTreeMap<(Uuid, usize), Vec<MemberIndex>> {
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
     for (index, member) in members.iter().enumerate() {
         for (topic_id, partitions) in &member.topics {
             topics.entry((*topic_id, *partitions)).or_default().push(index);
@@ -74,7 +73,7 @@ type PoolIndex = usize;
 /// the most partitions passes one to a member that has at least two less, directly or through a chain of other members. When no such
 /// chain is left, no assignment is more even (Harvey et al., "Semi-matchings for bipartite graphs and load balancing").
 fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
-    let mut pools = SortedMap::<_, Vec<_>>::new();
+    let mut pools = BTreeMap::<_, Vec<_>>::new();
     for ((topic_id, count), subscribers) in subscribers_by_topic(members) {
         // Pools with few subscribers come first, because they leave the least choice.
         pools
@@ -104,7 +103,7 @@ struct Balance {
 #[derive(Clone, Default)]
 struct Share {
     /// The last partition of a list moves first: it is the one that the member got last.
-    pools: SortedMap<PoolIndex, Vec<TopicIdPartition>>,
+    pools: BTreeMap<PoolIndex, Vec<TopicIdPartition>>,
     count: usize,
     /// Whether the member can neither give nor take a partition any more.
     is_final: bool,
