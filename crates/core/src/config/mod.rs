@@ -14,4 +14,5 @@ pub(crate) use catalog::check_setting;
 pub use catalog::{CatalogEntry, Support, is_security_setting};
 pub use client_config::ClientConfig;
 pub use error::ConfigError;
+pub(crate) use producer_config::DEFAULT_BATCH_SIZE;
 pub use producer_config::{Acks, KeyPartitioner, ProducerConfig};

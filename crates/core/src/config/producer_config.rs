@@ -14,6 +14,9 @@ use super::catalog::check_setting;
 use super::client_config::ClientConfig;
 use super::error::ConfigError;
 
+/// The default of batch.size in bytes. Kafka's producer sends such batches, so every gateway and link in use carries them.
+pub(crate) const DEFAULT_BATCH_SIZE: usize = 16 << 10;
+
 /// Which replicas must have a batch before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
@@ -135,7 +138,7 @@ settings! {
     "linger.ms" linger: Duration = Duration::from_millis(5), millis(0..);
     /// The size at which a batch is sent without waiting for linger.ms. With idempotence, it may grow further while its broker
     /// is busy.
-    "batch.size" batch_size: usize = 16 << 10, int(0..=INT_MAX);
+    "batch.size" batch_size: usize = DEFAULT_BATCH_SIZE, int(0..=INT_MAX);
     /// The memory for all unacknowledged batches in bytes.
     "buffer.memory" buffer_memory: usize = 32 << 20, long(1..);
     /// How long `send` waits for metadata or memory.
@@ -177,8 +180,9 @@ settings! {
     /// Whether batches in flight are sent to a new leader at once, without waiting for the old one. Without idempotence, both
     /// brokers may write them. With idempotence this is safe and always done.
     "milena.take.back.duplicates" take_back_duplicates: bool = false, BOOLEAN;
-    /// The size up to which a batch grows, if it is less than max.request.size. A single record may be larger.
-    "milena.batch.max.bytes" batch_max_bytes: usize = INT_MAX as usize, int(1..=INT_MAX);
+    /// The size up to which a batch grows, if it is less than max.request.size. A single record may be larger. The default is batch.size
+    /// if that is larger. Lower it if a gateway closes connections at a smaller size.
+    "milena.batch.max.bytes" batch_max_bytes: usize = 1_000_000, int(1..=INT_MAX);
     /// The maximum number of records in a batch.
     "milena.batch.max.records" batch_max_records: u32 = INT_MAX as u32, int(1..=INT_MAX);
     /// How long a leader may wait for its followers. 0 means request.timeout.ms.
@@ -237,6 +241,9 @@ impl ProducerConfig {
         // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
         let avoids_duplicates = self.acks == Acks::All && !self.idempotence && !self.take_back_duplicates;
         self.client.awaits_removed_brokers = self.retries == 0 || avoids_duplicates;
+        if !is_set("milena.batch.max.bytes") && self.batch_max_bytes == Self::default().batch_max_bytes {
+            self.batch_max_bytes = self.batch_max_bytes.max(self.batch_size);
+        }
         if !is_set("delivery.timeout.ms") && self.delivery_timeout == Self::default().delivery_timeout {
             let needed = self.linger.saturating_add(self.client.request_timeout);
             self.delivery_timeout = self.delivery_timeout.max(needed);

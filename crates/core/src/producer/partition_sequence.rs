@@ -236,7 +236,7 @@ impl PartitionSequence {
         self.next = 0;
         for batch in &mut *waiting {
             batch.sequence = None;
-            batch.clear_doubt();
+            (batch.may_be_written, batch.is_piece_in_doubt) = (false, false);
         }
         if leaving.is_some() {
             self.take_up_again(topic_id, waiting);

@@ -140,6 +140,12 @@ impl PartitionState {
         self.in_flight.back().map(|in_flight| in_flight.node)
     }
 
+    /// The oldest batch that waits or is in flight. Batches that are still in the queue do not count.
+    pub(crate) fn oldest_batch(&self) -> Option<&ProducerBatch> {
+        let in_flight = self.in_flight.iter().map(|in_flight| &in_flight.batch);
+        in_flight.chain(self.waiting.front()).min_by_key(|batch| batch.order)
+    }
+
     /// Whether a batch with a lower `order` is in flight.
     pub(crate) fn has_in_flight_before(&self, order: u64) -> bool {
         self.in_flight.iter().any(|in_flight| in_flight.batch.order < order)
@@ -217,7 +223,7 @@ impl PartitionState {
         self.waiting.insert(place, batch);
     }
 
-    /// Completes a batch that `node` has acknowledged, and the other pieces if the whole batch was sent in its place.
+    /// Completes a batch that `node` has acknowledged.
     pub(crate) fn acknowledge(
         &mut self,
         batch: &ProducerBatch,
@@ -229,23 +235,6 @@ impl PartitionState {
         self.sequence.is_probing &= !self.is_first(batch);
         self.sequence.acknowledged(batch.order, node, now);
         batch.complete(Outcome::Acknowledged { base_offset, log_append_time });
-        if batch.records_of_largest_whole() == 0 {
-            return;
-        }
-        let written = batch.order..batch.order + u64::from(batch.records_of_sent_whole().unwrap_or(0));
-        let pieces = batch.order..batch.order + u64::from(batch.records_of_largest_whole());
-        self.waiting.retain_mut(|piece| {
-            let is_written = written.contains(&piece.order);
-            if is_written {
-                let base_offset =
-                    base_offset.map(|base| base.saturating_add_unsigned(piece.order - batch.order));
-                piece.complete(Outcome::Acknowledged { base_offset, log_append_time });
-            } else if pieces.contains(&piece.order) && piece.attempts == 0 {
-                // A broker with a larger batch at these sequence numbers would have reported a gap.
-                piece.clear_doubt();
-            }
-            !is_written
-        });
     }
 
     /// Sets the topic's id. A different id means that the topic was created again with a new log.

@@ -43,20 +43,6 @@ pub(crate) struct LeftBehind {
     pub(crate) is_piece_in_doubt: bool,
 }
 
-/// How often a [`WholeBatch`] is sent without a response. Its size may be what ends the connection.
-const WHOLE_BATCH_ATTEMPTS: u32 = 3;
-
-/// A batch that was split although a broker may have written it.
-///
-/// A broker knows a duplicate only by its exact range of sequence numbers. If it has this batch, it reports a gap for the first piece. The
-/// producer then sends this batch again, and the response is the result of all its pieces (accumulator_62).
-#[derive(Debug)]
-struct WholeBatch {
-    bytes: Bytes,
-    records: u32,
-    attempts_left: u32,
-}
-
 #[derive(Debug)]
 pub(crate) struct ProducerBatch {
     completer: Completer,
@@ -78,12 +64,12 @@ pub(crate) struct ProducerBatch {
     pub(crate) attempted_epoch: Option<i32>,
     /// Whether a broker may have written the batch. If so, a retry must keep its sequence numbers.
     pub(crate) may_be_written: bool,
-    /// Whether this is a piece of such a batch. A broker that has the whole batch reports a gap, not a duplicate.
+    /// Whether this is a piece of a batch that a broker may have written before another attempt was refused, usually as too large.
+    ///
+    /// Such a piece never gets new sequence numbers, because a broker recognises a duplicate only by its exact range. Suppose that it has
+    /// written 60..=69, and the response was lost. It then answers the piece 60..=64 with OUT_OF_ORDER_SEQUENCE_NUMBER, exactly as it
+    /// would if earlier records were missing. In a new sequence, the piece would be written a second time (accumulator_62).
     pub(crate) is_piece_in_doubt: bool,
-    /// The batches that this one is the first piece of, the smallest last.
-    wholes: Vec<WholeBatch>,
-    /// Whether the last of `wholes` is sent instead of this piece.
-    sends_whole: bool,
     /// The states for former topics, at most one for each topic that the partition remembers.
     pub(crate) left_behind: Vec<LeftBehind>,
     /// The last error.
@@ -158,8 +144,6 @@ impl ProducerBatch {
             attempted_epoch: None,
             may_be_written: false,
             is_piece_in_doubt: false,
-            wholes: Vec::new(),
-            sends_whole: false,
             left_behind: Vec::new(),
             last_error: None,
         }
@@ -167,9 +151,6 @@ impl ProducerBatch {
 
     /// The size of the batch in the request, in bytes.
     pub(crate) fn size(&self) -> usize {
-        if let Some(whole) = self.whole() {
-            return whole.bytes.len();
-        }
         match &self.body {
             Body::Unsealed { batch, .. } => batch.len(),
             Body::Sealed { bytes, .. } => bytes.len(),
@@ -184,47 +165,7 @@ impl ProducerBatch {
 
     /// Whether the batch can be replaced by smaller ones.
     pub(crate) fn can_split(&self) -> bool {
-        self.records > 1 && !self.sends_whole
-    }
-
-    fn whole(&self) -> Option<&WholeBatch> {
-        self.wholes.last().filter(|_| self.sends_whole)
-    }
-
-    /// The number of records of the [`WholeBatch`] that is sent instead of this piece, if one is.
-    pub(crate) fn records_of_sent_whole(&self) -> Option<u32> {
-        self.whole().map(|whole| whole.records)
-    }
-
-    /// The number of records of the largest [`WholeBatch`] that starts with this piece. 0 if there is none.
-    pub(crate) fn records_of_largest_whole(&self) -> u32 {
-        self.wholes.first().map_or(0, |whole| whole.records)
-    }
-
-    /// Sends the next [`WholeBatch`] from now on. Returns false if there is none.
-    pub(crate) fn try_next_whole(&mut self) -> bool {
-        self.wholes.pop_if(|_| self.sends_whole);
-        self.sends_whole = !self.wholes.is_empty();
-        self.sends_whole
-    }
-
-    /// Notes an attempt without a response.
-    pub(crate) fn note_unanswered(&mut self) {
-        self.may_be_written = true;
-        if self.sends_whole
-            && let Some(whole) = self.wholes.last_mut()
-        {
-            whole.attempts_left -= 1;
-            if whole.attempts_left == 0 {
-                self.try_next_whole();
-            }
-        }
-    }
-
-    /// Notes that no broker has the batch with its current sequence numbers.
-    pub(crate) fn clear_doubt(&mut self) {
-        (self.may_be_written, self.is_piece_in_doubt, self.sends_whole) = (false, false, false);
-        self.wholes.clear();
+        self.records > 1
     }
 
     /// Returns the bytes to send. Writes the header and the CRC at the first call, and again only if the sequence
@@ -234,9 +175,6 @@ impl ProducerBatch {
         pool: &Arc<BufferPool>,
         transactional: bool,
     ) -> Result<Bytes, RecordsError> {
-        if let Some(whole) = self.whole() {
-            return Ok(whole.bytes.clone());
-        }
         let sealed = match std::mem::replace(&mut self.body, Body::Nothing) {
             Body::Unsealed { batch, memory } => {
                 let seal = Seal { transactional, ..self.sequence.map_or_else(Seal::default, as_seal) };
@@ -274,7 +212,7 @@ impl ProducerBatch {
         let pieces = split(&whole, max_size, level, usize::MAX)?;
         self.body = Body::Nothing;
         let mut first = 0;
-        let mut batches: Vec<Self> = pieces
+        let batches: Vec<Self> = pieces
             .into_iter()
             .map(|piece| {
                 let memory = pool.force(piece.len(), self.account);
@@ -290,11 +228,6 @@ impl ProducerBatch {
                 batch
             })
             .collect();
-        if let Some(first) = batches.first_mut().filter(|_| self.is_in_doubt()) {
-            first.wholes = std::mem::take(&mut self.wholes);
-            let (bytes, records) = (whole.into_bytes(), self.records);
-            first.wholes.push(WholeBatch { bytes, records, attempts_left: WHOLE_BATCH_ATTEMPTS });
-        }
         let completions = batches.iter().map(|batch| {
             let first = u32::try_from(batch.order - self.order).unwrap_or(u32::MAX);
             Piece { first, base: 0, completion: Arc::clone(batch.completion()) }

@@ -179,7 +179,7 @@ fn accumulator_23_large_record_has_its_own_batch() {
     let mut test = Test::warm(lingering(), 1, &[1]).with_proven_link();
     let small = test.send(0, "small");
     let topic = test.topic();
-    let big = large(1_000_000);
+    let big = large(990_000);
     let record = Record::to("t").partition(0).value(&big);
     let Ok(Append::Appended(big)) = test.append(&topic, &record, 0) else {
         panic!("it is below max.request.size")

@@ -57,7 +57,7 @@ pub(super) struct Conditions<'a> {
     pub(super) machine: &'a ProducerHistory,
     /// Whether no request of Kafka's producer would time out or lose its connection.
     pub(super) is_undisturbed: bool,
-    /// Whether no request of Kafka's producer would be so large that it ends its connection.
+    /// Whether no request of Kafka's producer, and no grown batch, would be so large that it ends its connection.
     pub(super) fits_connection: bool,
     /// Whether a broker may refuse a batch of Kafka's producer.
     may_be_refused: bool,
@@ -126,7 +126,10 @@ impl<'a> Conditions<'a> {
             machine.was_frozen(sent.at, ended_at)
         });
         let has_old_records = queued().any(|sent| sent.content.timestamp.is_some());
-        let fits_connection = request.saturating_add(200) <= world.request_limit;
+        // A closed connection never splits a batch, so each batch must fit too, however far it has grown (accumulator_62).
+        let all_records: usize = queued().map(|sent| on_the_wire(sent.content.size)).sum();
+        let batch = on_the_wire(promises.largest_batch_size).min(all_records).min(promises.max_request_size);
+        let fits_connection = request.max(batch).saturating_add(200) <= world.request_limit;
         Self {
             machine,
             fits_connection,

@@ -121,6 +121,8 @@ pub struct ProducerPromises {
     pub is_compressed: bool,
     /// `batch.size`.
     pub batch_size: usize,
+    /// The size to which a batch of several records may grow.
+    pub largest_batch_size: usize,
     /// `max.request.size`.
     pub max_request_size: usize,
     /// `buffer.memory`.

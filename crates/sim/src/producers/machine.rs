@@ -66,6 +66,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         max_in_flight: config.client.max_in_flight,
         is_compressed: config.compression != Compression::None,
         batch_size: config.batch_size,
+        largest_batch_size: if config.idempotence { config.batch_max_bytes } else { config.batch_size },
         max_request_size: config.max_request_size,
         buffer_memory: config.buffer_memory,
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),

@@ -186,11 +186,12 @@ impl Sender {
             return Ok(None);
         }
         let mut batch = match partition.next_waiting() {
-            // A batch in doubt is split only after it has failed with its size, because its pieces may need further requests.
+            // A batch can exceed the limit of its link if it has compressed less than expected, or if its partition has moved to another
+            // broker. It keeps its size unless brokers have refused all its attempts: a copy without a response may still be written.
             Some((place, first))
                 if first.size() > limit.bytes
                     && first.can_split()
-                    && !first.may_be_written
+                    && !first.completion().maybe_written()
                     && first.left_behind.is_empty() =>
             {
                 let target = limit.before_compression(partition.compression_ratio).bytes;

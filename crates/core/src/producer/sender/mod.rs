@@ -379,8 +379,11 @@ impl Sender {
             let Some(partition) = self.partitions.expected_mut(id) else { continue };
             let leader = partition.leader;
             let wait_reason = || wait_reason_of(leader, &client.metadata, &client.network, now);
+            // Records that were never sent may have waited behind a batch that keeps failing. Its error is then theirs too.
+            let error_ahead = partition.oldest_batch().and_then(|batch| batch.last_error.clone());
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
-                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
+                let cause = cause.or_else(|| error_ahead.clone()).or_else(wait_reason);
+                timed_out(queue, timeout, client.metadata.other_cluster().or(cause))
             };
             let oldest = expire_partition(partition, error, timeout, now);
             // An active queue does not report new batches. Assume that one was created now.

@@ -11,7 +11,7 @@ use milena_protocol::{ErrorCode, Uuid};
 
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic};
 use crate::cluster::Node;
-use crate::config::Acks;
+use crate::config::{Acks, DEFAULT_BATCH_SIZE};
 use crate::invariant::bug;
 use crate::metadata::{LeaderHint, Metadata, RefreshReason};
 use crate::metrics::{SensorId, Traffic};
@@ -62,8 +62,6 @@ enum Verdict {
     Renumber,
     /// Split it into smaller batches, because the broker has refused it.
     Split,
-    /// Split it into batches of this size, because the link may not carry it.
-    Shrink(usize),
     /// Fail these records, and send the others again.
     RemoveInvalid { code: ErrorCode, records: Arc<[(u32, Option<Arc<str>>)]> },
     /// Fail it, because it is too large and cannot be split. Later batches must not grow to its size.
@@ -281,7 +279,7 @@ impl Sender {
                 // It has expired while in flight. The following batches will show whether it is written.
                 partition.sequence.lost(&batch);
             } else {
-                let mut verdict = self.verdict(id, node, &mut batch, response, turn);
+                let mut verdict = self.verdict(id, node, &batch, response, turn);
                 if in_doubt && matches!(verdict, Verdict::Renumber) && self.dispute(id, node, turn) {
                     batch.may_be_written = true;
                     verdict = Verdict::Retry;
@@ -313,7 +311,7 @@ impl Sender {
         &self,
         id: QueueId,
         node: NodeId,
-        batch: &mut ProducerBatch,
+        batch: &ProducerBatch,
         response: PartitionOutcome,
         turn: &ProducerTurn<'_>,
     ) -> Verdict {
@@ -321,25 +319,18 @@ impl Sender {
         let (topic, partition) = (Arc::clone(completion.topic()), completion.partition());
         let fail = |error| Verdict::Fail(Outcome::Failed(error));
         let (limits, link) = (self.settings.limits, turn.client.network.link_capacity(node));
-        let limit = limits.sent_batch(&link);
-        let has_grown = batch.size() > self.settings.batch_size
-            && (batch.records > 1 || batch.records_of_sent_whole().is_some());
         match response {
             PartitionOutcome::Error(response) => self.verdict_of_error(id, batch, &response, turn.state),
-            PartitionOutcome::Unknown { .. }
-                if batch.size() > limit.bytes && batch.can_split() && batch.left_behind.is_empty() =>
-            {
-                let ratio = self.partitions.expected(id).map_or(1.0, |partition| partition.compression_ratio);
-                Verdict::Shrink(limit.before_compression(ratio).bytes)
-            }
-            // The size may be the cause, which must not use up `retries`.
-            PartitionOutcome::Unknown { .. }
-                if has_grown || limits.has_grown_too_far(&link) || self.may_retry(batch) =>
-            {
+            // A timeout or a closed connection never splits a batch. The leader may have written it, and recognises the retry as a
+            // duplicate only if it has exactly the same range of sequence numbers. So the same bytes are sent again (accumulator_62).
+            //
+            // If the request had several batches and was too large for a gateway, the next requests carry fewer of them. Kafka's producer
+            // would not have sent so large a request, so this does not use up `retries`.
+            PartitionOutcome::Unknown { .. } if self.may_retry(batch) || limits.has_grown_too_far(&link) => {
                 Verdict::Retry
             }
             PartitionOutcome::Unknown { cause } => {
-                fail(ProduceError::Disconnected { topic, partition, cause })
+                fail(ProduceError::Disconnected { topic, partition, cause: with_size_advice(&cause, batch) })
             }
             PartitionOutcome::Unusable { cause } => fail(ProduceError::Unusable { topic, partition, cause }),
             PartitionOutcome::Written { .. } => {
@@ -352,7 +343,7 @@ impl Sender {
     fn verdict_of_error(
         &self,
         id: QueueId,
-        batch: &mut ProducerBatch,
+        batch: &ProducerBatch,
         response: &PartitionProduceResponse,
         state: &ProducerState,
     ) -> Verdict {
@@ -363,12 +354,8 @@ impl Sender {
             && batch.is_piece_in_doubt
             && (is_first || partition.sequence.is_unresolved())
         {
-            // With new sequence numbers, the records could be written twice.
-            return if batch.try_next_whole() {
-                Verdict::RetryInTurn
-            } else {
-                Verdict::Fail(refusal(batch, response))
-            };
+            // The leader may have the whole batch. With new sequence numbers, these records could be written twice.
+            return Verdict::Fail(refusal(batch, response));
         }
         if state.is_transactional() {
             match code {
@@ -484,7 +471,6 @@ impl Sender {
                 self.lower_max_batch(id, target, now);
                 self.split(id, batch, target, turn);
             }
-            Verdict::Shrink(target) => self.split(id, batch, target, turn),
             Verdict::RemoveInvalid { code, records } => {
                 // Fewer records leave a gap before the next batch.
                 partition.sequence.break_off();
@@ -582,8 +568,8 @@ fn note_error(batch: &mut ProducerBatch, response: &PartitionOutcome) {
     match response {
         PartitionOutcome::Written { .. } => {}
         PartitionOutcome::Unknown { cause } => {
-            batch.note_unanswered();
-            batch.last_error = Some(Arc::clone(cause));
+            batch.may_be_written = true;
+            batch.last_error = Some(with_size_advice(cause, batch));
         }
         PartitionOutcome::Unusable { cause } => {
             batch.completion().note_refused();
@@ -608,6 +594,20 @@ fn note_error(batch: &mut ProducerBatch, response: &PartitionOutcome) {
             batch.last_error = Some(text.into());
         }
     }
+}
+
+/// Adds the size of a large batch to the reason why it got no response. A gateway that closes connections above some size gives no reason,
+/// and the batch is never split, so only the user can help.
+fn with_size_advice(cause: &Arc<str>, batch: &ProducerBatch) -> Arc<str> {
+    let size = batch.size();
+    if size <= DEFAULT_BATCH_SIZE || !batch.can_split() {
+        return Arc::clone(cause);
+    }
+    format!(
+        "{cause}; the batch has {size} bytes: if that is too large for a gateway or a slow link on the way, \
+         lower `milena.batch.max.bytes`"
+    )
+    .into()
 }
 
 /// Whether the broker may have written the records despite this error, because only their replication is uncertain.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use milena_core::config::{Acks, ProducerConfig};
 use milena_core::producer::{Append, Delivery};
 use milena_core::record::Record;
-use milena_protocol::ApiKey;
 use milena_protocol::records::Compression;
+use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -38,13 +38,19 @@ fn assert_delivered(test: &mut Test, sent: Vec<Delivery>, partitions: usize) -> 
     let (count, started_at) = (sent.len(), test.harness.now);
     let errors: Vec<_> = test.outcomes(sent).into_iter().filter_map(Result::err).collect();
     assert!(errors.is_empty(), "{} failed: {}", errors.len(), errors[0]);
+    assert_log_has(test, count, partitions);
+    test.logs.borrow_mut().forget_records();
+    test.harness.now - started_at
+}
+
+/// Checks that the log has the numbers below `count` once and in order.
+#[track_caller]
+fn assert_log_has(test: &mut Test, count: usize, partitions: usize) {
     for partition in 0..partitions {
         let values = test.values(partition as i32);
         let numbers = values.iter().map(|value| value[..9].trim().parse::<usize>().expect("a number"));
         assert!(numbers.eq((partition..count).step_by(partitions)), "{} in {partition}", values.len());
     }
-    test.logs.borrow_mut().forget_records();
-    test.harness.now - started_at
 }
 
 #[track_caller]
@@ -106,64 +112,150 @@ fn accumulator_60_slow_link_delivers_compressed_records() {
     assert!(deliver(&mut test, 600, 1) < secs(70));
 }
 
+/// The limit of Azure Event Hubs, which closes the connection at a larger request.
+const EVENT_HUBS_BYTES: usize = 1_046_528;
+
 #[test]
-fn accumulator_61_peer_that_closes_at_a_size_gets_all_records() {
-    for (limit, partitions, count) in
-        [(1_046_528, 1, 2_500), (100_000, 1, 600), (20_000, 1, 300), (100_000, 30, 600)]
+fn accumulator_61_event_hubs_needs_no_setting() {
+    for (partitions, compression) in
+        [(1, Compression::None), (1, Compression::Lz4), (6, Compression::None), (100, Compression::None)]
     {
-        let mut test = Test::warm(config(), 1, &vec![1; partitions]);
-        test.harness.uplink.closes_above = Some(limit);
-        assert!(deliver(&mut test, count, partitions) < secs(2), "{limit}");
+        let mut test = Test::warm(ProducerConfig { compression, ..config() }, 1, &vec![1; partitions]);
+        test.harness.uplink.closes_above = Some(EVENT_HUBS_BYTES);
+        assert!(deliver(&mut test, 6_000, partitions) < secs(2), "{partitions} partitions");
+    }
+}
+
+/// The setting limits each batch. A request with too many batches is sent again as smaller requests, also with a single retry.
+#[test]
+fn accumulator_61_smaller_gateway_works_with_batch_max_bytes() {
+    for (limit, partitions, count) in [(100_000, 1, 600), (20_000, 1, 300), (100_000, 30, 600)] {
+        for compression in [Compression::None, Compression::Lz4] {
+            let config =
+                ProducerConfig { batch_max_bytes: limit - 1_000, compression, retries: 1, ..config() };
+            let mut test = Test::warm(config, 1, &vec![1; partitions]);
+            test.harness.uplink.closes_above = Some(limit);
+            assert!(deliver(&mut test, count, partitions) < secs(2), "{limit}");
+        }
     }
 }
 
 #[test]
-fn accumulator_61_size_limit_with_compression() {
-    let mut test = Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1]);
-    test.harness.uplink.closes_above = Some(50_000);
-    assert!(deliver(&mut test, 400, 1) < secs(2));
-}
-
-#[test]
-fn accumulator_61_size_limit_in_a_transaction() {
+fn accumulator_61_event_hubs_limit_in_a_transaction() {
     for version in [1, 2] {
         let mut test = TransactionTest::ready(version);
-        test.harness.uplink.closes_above = Some(100_000);
+        test.harness.uplink.closes_above = Some(EVENT_HUBS_BYTES);
         test.begin();
-        deliver(&mut test, 500, 1);
+        deliver(&mut test, 3_000, 1);
         assert_eq!(test.commit(), Ok(()));
     }
 }
 
+/// The batch that has timed out keeps its size. Later ones start small again, and grow only as far as the slow link allows.
 #[test]
-fn accumulator_61_size_limit_may_fall_with_one_retry() {
-    let mut test = Test::warm(ProducerConfig { retries: 1, ..config() }, 1, &[1]);
-    deliver(&mut test, 1_000, 1);
-    test.harness.uplink.closes_above = Some(30_000);
-    assert!(deliver(&mut test, 600, 1) < secs(3));
-}
-
-#[test]
-fn accumulator_61_timeout_shrinks_the_batches_that_wait() {
-    let mut test = grown();
-    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(25_000), true);
-    assert!(deliver(&mut test, 750, 1) < secs(30 + 65));
-}
-
-/// The broker knows the batch only by its whole range of sequence numbers.
-#[test]
-fn accumulator_62_written_batch_is_acknowledged_after_a_split() {
+fn accumulator_61_timeout_shrinks_only_later_batches() {
     let mut test = grown();
     test.logs.borrow_mut().produced.clear();
-    let first_offset = test.logs.borrow().logs.values().map(|log| log.first).max();
-    test.fault(Fault::WriteAndSwallow);
+    test.fault(Fault::Swallow);
     let mut sent = queue(&mut test, 0..200, 1);
-    test.harness.advance(secs(31));
-    let offsets = sent.iter_mut().map(|delivery| delivery.result()?.ok()?.offset);
-    assert!(offsets.eq((0..200).map(|n| first_offset.map(|first| first + n))));
+    test.harness.advance(secs(29));
+    test.harness.peer.broker(1).silent = true;
+    test.harness.advance(secs(2));
+    sent.extend(queue(&mut test, 200..1_000, 1));
+    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(25_000), true);
+    test.harness.peer.broker(1).silent = false;
     assert_delivered(&mut test, sent, 1);
-    assert!(test.produced()[1].bytes.len() <= BATCH_SIZE, "it was split");
-    test.settle();
+    let sizes: Vec<usize> = test.produced().iter().map(|batch| batch.bytes.len()).collect();
+    assert!(sizes[0] > 200 * RECORD_BYTES && sizes[1] == sizes[0], "{sizes:?}");
+    assert!(sizes[2..].iter().all(|size| *size <= 30_000), "{sizes:?}");
+}
+
+/// All records get the advice, also those that have only waited behind the large batch.
+#[test]
+fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
+    let mut test = grown();
+    test.harness.uplink.closes_above = Some(100_000);
+    let sent = queue(&mut test, 0..4_000, 1);
+    let outcomes = test.outcomes(sent);
+    let errors: Vec<_> =
+        outcomes.into_iter().map(|outcome| outcome.expect_err("too large").to_string()).collect();
+    for error in errors {
+        let size =
+            error.split_once("the batch has ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+        assert!(size.is_some_and(|size: usize| (100_000..=1_000_000).contains(&size)), "{error}");
+        assert!(error.ends_with("lower `milena.batch.max.bytes`"), "{error}");
+    }
+}
+
+/// The response to the first attempt is lost, and the topic's max.message.bytes is lowered before the second one.
+#[test]
+fn accumulator_62_pieces_of_a_batch_in_doubt_are_never_written_twice() {
+    for (fault, is_written) in [(Fault::WriteAndLose, true), (Fault::Lose, false)] {
+        let mut test = grown();
+        test.fault(fault);
+        let mut sent = queue(&mut test, 0..200, 1);
+        test.harness.advance(ms(2));
+        test.logs.borrow_mut().max_batch = 20_000;
+        test.harness.advance(secs(10));
+        for delivery in &mut sent {
+            match delivery.result().expect("the leader has answered") {
+                Ok(_) => assert!(!is_written),
+                Err(error) => {
+                    assert_eq!(error.code(), Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+                    assert!(is_written && delivery.maybe_written());
+                }
+            }
+        }
+        let later = queue(&mut test, 200..210, 1);
+        assert!(test.outcomes(later).iter().all(Result::is_ok));
+        assert_log_has(&mut test, 210, 1);
+        test.settle();
+    }
+}
+
+/// The leader appends each batch at once, but with acks=all it cannot respond before its follower has caught up. That also holds for
+/// the duplicate of a batch. Only a refusal comes at once.
+#[test]
+fn accumulator_62_stalled_follower_fails_no_record() {
+    for compression in [Compression::None, Compression::Lz4] {
+        let mut config = ProducerConfig { compression, ..config() };
+        config.client.request_timeout = secs(5);
+        let mut test = Test::warm(config, 1, &[1]);
+        deliver(&mut test, 2_000, 1);
+        test.logs.borrow_mut().produced.clear();
+        let (logs, stalls_until) = (Rc::clone(&test.logs), test.harness.now + secs(27));
+        test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
+            let reply = logs.borrow_mut().serve(request, cluster);
+            let is_appended = logs.borrow().produced.last().is_some_and(|batch| batch.response.is_ok());
+            if is_appended && request.at < stalls_until {
+                Reply::After(stalls_until - request.at, Box::new(reply))
+            } else {
+                reply
+            }
+        });
+        assert!(deliver(&mut test, 4_000, 1) < secs(30));
+        let produced = test.produced();
+        let first = &produced[0];
+        let attempts =
+            produced.iter().filter(|batch| batch.header.base_sequence == first.header.base_sequence);
+        assert!(first.bytes.len() > BATCH_SIZE && attempts.clone().count() > 4);
+        assert!(attempts.clone().all(|attempt| attempt.bytes == first.bytes), "always the same bytes");
+        test.settle();
+    }
+}
+
+#[test]
+fn accumulator_71_default_of_batch_max_bytes_is_at_least_batch_size() {
+    for (settings, expected) in [
+        (&[][..], 1_000_000),
+        (&[("batch.size", "2000000")], 2_000_000),
+        (&[("batch.size", "2000000"), ("milena.batch.max.bytes", "1000000")], 1_000_000),
+    ] {
+        let mut config = config();
+        settings.iter().for_each(|(name, value)| config.set(name, value).expect("a valid setting"));
+        config.adapt_defaults(|name| settings.iter().any(|(set, _)| *set == name));
+        assert_eq!(config.batch_max_bytes, expected);
+    }
 }
 
 #[test]

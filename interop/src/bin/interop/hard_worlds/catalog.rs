@@ -101,7 +101,10 @@ fn limits() -> Vec<World> {
     };
     vec![
         world("proxy-limit-1MB").link(closes_above(1_046_528)).then(&small_records),
-        world("proxy-limit-100kB").link(closes_above(100_000)).then(&small_records),
+        world("proxy-limit-100kB")
+            .producer("milena.batch.max.bytes=90000")
+            .link(closes_above(100_000))
+            .then(&small_records),
         world("broker-limit").venue(Venue::Strict).link(distance(20)).then(&small_records),
         world("topic-limit").topic(SMALL_TOPIC).then(&[send(10_000)]),
         world("topic-limit-acks-0").producer("acks=0").topic(SMALL_TOPIC).then(&[send(10_000)]),

@@ -80,6 +80,7 @@ impl Contestant {
             }
             _ if !self.has_librdkafka_settings() => format!("{key}={value}"),
             ("request.timeout.ms", _) => format!("socket.timeout.ms={value}"),
+            ("milena.batch.max.bytes", _) => format!("batch.size={value}"),
             ("metadata.max.age.ms", _) => format!("topic.metadata.refresh.interval.ms={value}"),
             ("buffer.memory", _) => {
                 format!("queue.buffering.max.kbytes={}", value.parse().unwrap_or(0) / 1024)
