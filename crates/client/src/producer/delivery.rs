@@ -27,8 +27,7 @@ impl Delivery {
         Self(delivery, process)
     }
 
-    /// Returns the partition of the record. A queued record without a key can still move to another partition, if the
-    /// broker of this one stops responding.
+    /// Returns the partition of the record.
     #[inline]
     pub fn partition(&self) -> i32 {
         self.0.partition()

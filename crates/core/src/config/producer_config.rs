@@ -113,9 +113,9 @@ settings! {
         pub client: ClientConfig,
     }
     fields {
-        /// Whether batches leave a former leader, and records a partition without a usable one. Only tests turn it off.
+        /// Whether batches in flight to a former leader may be sent to the new one at once. Only tests turn it off.
         #[doc(hidden)]
-        pub moves_records: bool = true,
+        pub resends_to_new_leader: bool = true,
         /// Whether a batch that is too large is split also if later batches can overtake its pieces. Java does that, librdkafka does not.
         #[doc(hidden)]
         pub splits_out_of_order: bool = true,
@@ -250,12 +250,12 @@ impl ProducerConfig {
         }
     }
 
-    /// Turns off what Kafka's producer does not do: growing batches, suspicion, the second connection, hedging, and moved records.
+    /// Turns off what Kafka's producer does not do: growing batches, suspicion, the second connection, hedging, and early resends to a new leader.
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));
         self.suspect_memory_percent = 100;
-        self.moves_records = false;
+        self.resends_to_new_leader = false;
         self.client.suspicion_floor = Duration::ZERO;
         self.client.hedges_requests = false;
     }

@@ -23,9 +23,6 @@ use crate::config::ClientConfig;
 use crate::invariant::bug;
 use crate::time::Instant;
 
-/// A handshake or a first request can be slow without a fault. It may take this multiple of milena.suspicion.floor.ms after its suspicion.
-const SLOW_START_FLOORS: u32 = 5;
-
 /// A longer setup of a connection says more about the broker at that time than about the distance.
 const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
 
@@ -320,20 +317,6 @@ impl NodeConnection {
     /// When a silent connection may be given up. A new one would not respond earlier, and on a distant link the response may be on its way.
     pub(super) fn abandon_at(&self) -> Instant {
         self.silent_since().map_or(Instant::ORIGIN, |since| since + self.setup_time.min(ABANDON_DELAY_MAX))
-    }
-
-    /// Until when a slow link or a slow start can explain the suspicion. In the past if the node cannot be connected.
-    pub(super) fn may_be_slow_until(&self, floor: Duration) -> Instant {
-        let Some(suspected_since) = self.suspected_since.filter(|_| !self.has_failed_to_connect()) else {
-            return Instant::ORIGIN;
-        };
-        let mut in_flight = self.channel.iter().flat_map(|channel| channel.in_flight.iter());
-        match self.silent_since() {
-            Some(since) if in_flight.any(|request| request.api == ApiKey::Produce) => {
-                since + self.slowest_transfer()
-            }
-            _ => suspected_since + floor * SLOW_START_FLOORS,
-        }
     }
 
     /// How long the requests in flight may be on a slow link.

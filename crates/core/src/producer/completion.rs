@@ -15,7 +15,7 @@ use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 use crate::metrics::{ClientMetrics, SensorId};
 use crate::record::RecordMetadata;
-use crate::sync::{AtomicI32, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering};
+use crate::sync::{AtomicU32, AtomicU64, Mutex, OnceLock, Ordering};
 
 /// The result of a batch.
 #[derive(Clone, Debug)]
@@ -48,8 +48,7 @@ pub(crate) struct Piece {
 /// The result of a batch, shared by the batch and the [`Delivery`] of each record. It is set once.
 pub struct BatchCompletion {
     topic: Arc<str>,
-    /// Changes if the records are moved before they are sent.
-    partition: AtomicI32,
+    partition: i32,
     /// How often the records were sent.
     attempts: AtomicU32,
     /// The attempts that no broker has refused before its append. Each of them may have written the records.
@@ -83,12 +82,7 @@ impl BatchCompletion {
     /// The partition.
     #[inline]
     pub fn partition(&self) -> i32 {
-        self.partition.load(Ordering::Relaxed)
-    }
-
-    /// Changes the partition of the records.
-    pub(crate) fn move_to(&self, partition: i32) {
-        self.partition.store(partition, Ordering::Relaxed);
+        self.partition
     }
 
     /// The number of records. 0 while the batch accepts more.
@@ -212,11 +206,10 @@ impl Delivery {
         Self { completion, index, slot: Slot::NONE, timestamp }
     }
 
-    /// The partition of the record. It may change until the record is sent: a record without a key moves to another partition if the leader
-    /// stops responding.
+    /// The partition of the record.
     #[inline]
     pub fn partition(&self) -> i32 {
-        self.current_batch().partition()
+        self.completion.partition()
     }
 
     /// How often the record was sent. 0 while it waits in the producer's queue. More than 1 after a retry. A record that failed with 0
@@ -377,7 +370,7 @@ impl IncompleteBatches {
     fn open_after(self: &Arc<Self>, topic: Arc<str>, partition: i32, attempts: u32) -> Completer {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (outcome, wakers) = (OnceLock::new(), Mutex::default());
-        let (partition, attempts) = (AtomicI32::new(partition), AtomicU32::new(attempts));
+        let attempts = AtomicU32::new(attempts);
         let (records, unseen) = (AtomicU32::new(0), Arc::clone(&self.unseen));
         let unrefused_attempts = AtomicU32::new(0);
         let completion = Arc::new(BatchCompletion {

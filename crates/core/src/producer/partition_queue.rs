@@ -57,8 +57,6 @@ pub(crate) struct QueueState {
     pub(crate) open: Option<OpenBatch>,
     /// Batches that accept no more records.
     full: VecDeque<OpenBatch>,
-    /// How many batches have left the front of the queue.
-    taken_batches: usize,
     /// Bytes that the sticky partitioner has sent here since it last chose a partition.
     pub(crate) sticky_bytes: usize,
     /// The size of the last batch that was taken, as an estimate for the next one.
@@ -101,7 +99,6 @@ impl PartitionQueue {
         let state = QueueState {
             open: None,
             full: VecDeque::new(),
-            taken_batches: 0,
             sticky_bytes: 0,
             last_batch: 0,
             max_batch,
@@ -156,8 +153,7 @@ impl PartitionQueue {
 
     /// Encodes a record into the open batch. None if there is no open batch, or it has no room.
     ///
-    /// `needed` is the maximum encoded size of the record. `sticky` means that the record may move to another
-    /// partition.
+    /// `needed` is the maximum encoded size of the record.
     #[inline]
     pub(crate) fn append(
         &self,
@@ -165,7 +161,6 @@ impl PartitionQueue {
         record: &Record<'_>,
         timestamp: i64,
         needed: usize,
-        sticky: bool,
     ) -> Option<Appended> {
         let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
         let batch = state.open.as_mut()?;
@@ -185,7 +180,6 @@ impl PartitionQueue {
             None => batch.builder.append(timestamp, key, value, headers),
             Some(forwarded) => batch.builder.append_forwarding(timestamp, key, value, forwarded, headers),
         };
-        batch.placement.note(index, sticky);
         let after = batch.builder.len();
         let sizes = &mut batch.completer.sizes;
         sizes.largest_record = sizes.largest_record.max(after - before);
@@ -277,45 +271,8 @@ impl PartitionQueue {
         self.take_from(self.state.lock())
     }
 
-    /// Takes the first batch with records that may move to another partition, and its place. The place counts
-    /// the batches that were taken before, so it stays valid after a purge.
-    pub(crate) fn take_movable(&self) -> Option<(usize, OpenBatch)> {
-        let mut state = self.state.lock();
-        let place = state.full.iter().position(|batch| batch.placement.any_movable());
-        let batch = match place {
-            Some(place) => state.full.remove(place),
-            None => state.open.take_if(|batch| batch.placement.any_movable()),
-        };
-        self.update_hints(&state);
-        let place = place.unwrap_or(state.full.len());
-        batch.map(|batch| (state.taken_batches.wrapping_add(place), batch))
-    }
-
-    /// Puts a batch from [`take_movable`](Self::take_movable) back. The batch accepts no more records.
-    pub(crate) fn put_back(&self, place: usize, batch: OpenBatch) {
-        let mut state = self.state.lock();
-        // If a purge has taken later batches, this one is the oldest.
-        let place = usize::try_from(place.wrapping_sub(state.taken_batches).cast_signed())
-            .unwrap_or(0)
-            .min(state.full.len());
-        state.full.insert(place, batch);
-        self.update_hints(&state);
-    }
-
-    /// Inserts a batch of another partition, sorted by age. Returns whether the caller must add the queue to the
-    /// Sender's list.
-    pub(crate) fn adopt(&self, batch: OpenBatch) -> bool {
-        let mut state = self.state.lock();
-        self.close_open(&mut state);
-        let place = state.full.partition_point(|other| other.created_at <= batch.created_at);
-        state.full.insert(place, batch);
-        self.update_hints(&state);
-        !std::mem::replace(&mut state.listed, true)
-    }
-
     fn take_from(&self, mut state: MutexGuard<'_, QueueState>) -> Option<OpenBatch> {
         let mut batch = state.full.pop_front().or_else(|| state.open.take());
-        state.taken_batches = state.taken_batches.wrapping_add(usize::from(batch.is_some()));
         state.last_batch = batch.as_ref().map_or(0, |batch| batch.builder.len());
         self.update_hints(&state);
         drop(state);
@@ -440,7 +397,7 @@ mod tests {
             let record = Record::to("t").value(&value);
             let needed = bytes + SURPLUS;
             let mut state = self.queue.lock();
-            if self.queue.append(&mut state, &record, 0, needed, false).is_some() {
+            if self.queue.append(&mut state, &record, 0, needed).is_some() {
                 return true;
             }
             let (size, expected) = (BATCH_HEADER_LEN + needed, state.last_batch);
@@ -449,7 +406,7 @@ mod tests {
             let completer = self.incomplete.open("t".into(), 0);
             let batch = OpenBatch::new(memory, &self.pool, completer, Instant::ORIGIN);
             self.queue.open(&mut state, batch);
-            self.queue.append(&mut state, &record, 0, needed, false).expect("the first one fits");
+            self.queue.append(&mut state, &record, 0, needed).expect("the first one fits");
             true
         }
 
@@ -489,22 +446,6 @@ mod tests {
         let left = queues.iter().flat_map(|queue| std::iter::from_fn(|| queue.queue.take()));
         taken.into_iter().chain(left).for_each(free_batch);
         assert_eq!(pool.free(), pool.total());
-    }
-
-    #[test]
-    fn batch_that_returns_after_a_purge_stays_before_newer_ones() {
-        let queue = Queue::new(&Arc::new(BufferPool::new(TOTAL, TOTAL)), 0);
-        let add_batch = |bytes| {
-            assert!(queue.append(bytes));
-            queue.queue.close_open(&mut queue.queue.lock());
-        };
-        [1, 1, 5_000].into_iter().for_each(add_batch);
-        queue.queue.lock().full[2].placement.note(0, true);
-        let (place, moved) = queue.queue.take_movable().expect("a batch");
-        while queue.queue.take().is_some() {}
-        add_batch(1);
-        queue.queue.put_back(place, moved);
-        assert!(queue.queue.sizes().first > 5_000);
     }
 
     #[test]

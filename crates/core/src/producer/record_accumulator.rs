@@ -16,7 +16,7 @@ use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::buffer_pool::{BufferPool, MemoryWait, QueueId, Reservation};
 use super::completion::{AllComplete, IncompleteBatches, Outcome};
-use super::open_batch::{OpenBatch, Placement, RescueSplit};
+use super::open_batch::OpenBatch;
 use super::partition_queue::{Appended, PartitionQueue, QueueState};
 use super::partitioner::{BuiltInPartitioner, PartitionPolicy};
 use super::topic_queues::{AllQueues, TopicQueues};
@@ -135,7 +135,7 @@ impl RecordAccumulator {
         if self.refusing.load(Ordering::Acquire) {
             return None;
         }
-        let appended = queue.append(&mut state, record, timestamp, size - BATCH_HEADER_LEN, sticky)?;
+        let appended = queue.append(&mut state, record, timestamp, size - BATCH_HEADER_LEN)?;
         let completion = Arc::clone(state.open.as_ref()?.completer.completion());
         let switch = sticky && self.count_sticky(&mut state, appended);
         drop(state);
@@ -242,47 +242,6 @@ impl RecordAccumulator {
         }
     }
 
-    /// Moves records without a key from a partition to other usable ones, which the sticky partitioner chooses. Returns
-    /// whether any record was moved.
-    pub(crate) fn rescue(
-        &self,
-        topic: &TopicInfo,
-        from: &PartitionQueue,
-        is_usable: impl Fn(i32) -> bool,
-    ) -> bool {
-        let Some(queues) = self.queues.lock().known_topic(&topic.name).cloned() else {
-            bug!("{from:?} is active, but its topic was freed");
-            return false;
-        };
-        let mut moved = false;
-        loop {
-            let to = queues.partitioner.partition(topic);
-            let to = to.filter(|partition| *partition != from.partition && is_usable(*partition));
-            let Some(to) = to.and_then(|partition| self.queue(&queues, topic, partition)) else {
-                return moved;
-            };
-            let Some((place, batch)) = from.take_movable() else { return moved };
-            let RescueSplit { stay, mut go } = match batch.split_movable(&self.pool) {
-                Ok(parted) => parted,
-                Err(mut whole) => {
-                    whole.placement = Placement::default();
-                    from.put_back(place, *whole);
-                    continue;
-                }
-            };
-            if let Some(stay) = stay {
-                from.put_back(place, stay);
-            }
-            go.memory.move_to(to.id);
-            go.completer.completion().move_to(to.partition);
-            if to.adopt(go) {
-                self.active.lock().push(Arc::clone(&to));
-            }
-            queues.partitioner.switch(to.partition, topic);
-            moved = true;
-        }
-    }
-
     /// Takes the queues that have become non-empty, in that order.
     pub(crate) fn take_active(&self, into: &mut Vec<Arc<PartitionQueue>>) {
         into.append(&mut self.active.lock());
@@ -342,7 +301,7 @@ impl RecordAccumulator {
         }
         let needed = size - BATCH_HEADER_LEN;
         let mut changed = false;
-        let appended = match queue.append(&mut state, record, timestamp, needed, sticky) {
+        let appended = match queue.append(&mut state, record, timestamp, needed) {
             Some(appended) => appended,
             None => {
                 let open = state.open.is_some();
@@ -361,7 +320,7 @@ impl RecordAccumulator {
                     return Ok(Append::NeedsMemory(wait));
                 };
                 changed = self.open_batch(queue, &mut state, memory, now) || open;
-                let Some(appended) = queue.append(&mut state, record, timestamp, needed, sticky) else {
+                let Some(appended) = queue.append(&mut state, record, timestamp, needed) else {
                     bug!("a new batch of {queue:?} has refused its first record");
                     return Err(AppendError::Closed);
                 };

@@ -454,65 +454,30 @@ fn unhealthy_37_full_buffer_is_shared_after_a_suspicion() {
 }
 
 #[test]
-fn unhealthy_38_unsent_keyless_records_leave_a_suspect() {
+fn unhealthy_38_queued_keyless_records_keep_their_partition() {
     // With one request in flight, later records wait in the queue.
     let mut settings = ProducerConfig { batch_size: 1 << 10, ..config() };
     settings.client.max_in_flight = 1;
     let mut test = three(settings);
-    let mut kept = Vec::new();
-    // Send until the sticky partitioner selects the partition of the dead broker.
     host_down(&mut test, 3);
-    while kept.iter().filter(|delivery: &&Delivery| delivery.partition() == 2).count() < 8 {
-        kept.push(try_append(&mut test, None).unwrap_or_else(|_| panic!("there is memory")));
+    let mut waiting = Vec::new();
+    while waiting.len() < 8 {
+        let delivery = try_append(&mut test, None).expect("there is memory");
+        waiting.extend(Some(delivery).filter(|delivery| delivery.partition() == 2));
         test.harness.poll();
-        assert!(kept.len() < 1_000);
     }
-    let explicit = try_append(&mut test, Some(2)).unwrap_or_else(|_| panic!("there is memory"));
-    let began_at = test.harness.now;
-    test.harness.advance(secs(1));
-    kept.retain_mut(|delivery| delivery.result().is_none());
-    let in_flight: Vec<i32> = kept.iter().map(Delivery::partition).collect();
-    assert!(
-        in_flight.iter().all(|partition| *partition == 2),
-        "what was never sent has arrived: {in_flight:?}"
-    );
-    assert!(in_flight.len() <= 2, "only what was in flight waits: {in_flight:?}");
-    assert!(kept.iter().all(|delivery| delivery.attempts() == 1), "they were sent");
-    assert_eq!((explicit.partition(), explicit.attempts()), (2, 0), "its partition is fixed, so it waits");
+    test.harness.advance(secs(10));
+    assert!(waiting.iter_mut().all(|delivery| delivery.result().is_none()));
     test.harness.peer.cluster.move_leader("t", 2, 1);
-    kept.push(explicit);
-    while kept.iter_mut().any(|delivery| delivery.result().is_none()) {
-        test.harness.poll();
-        test.harness.advance(ms(1));
-        assert!(test.harness.now - began_at < secs(2));
-    }
-    let explicit = kept.pop().map(|delivery| delivery.attempts());
-    assert_eq!(explicit, Some(1), "it was sent once, to the new leader");
-    assert!(kept.iter().all(|delivery| delivery.attempts() == 2), "they were sent again");
-    assert!(kept.iter_mut().all(|delivery| delivery.result().is_some_and(|outcome| outcome.is_ok())));
+    let placed = test.outcomes(waiting).into_iter().map(|outcome| outcome.expect("it has a new leader"));
+    assert!(
+        placed.map(|placed| (placed.partition, placed.offset)).eq((1..=8).map(|offset| (2, Some(offset))))
+    );
     test.settle();
 }
 
 #[test]
-fn unhealthy_38_moved_records_are_sent_in_the_same_turn() {
-    let mut test = three(ProducerConfig { batch_size: 1 << 10, ..config() });
-    // After a pause, the first batch goes alone, so the next record waits in the queue.
-    test.harness.advance(secs(1));
-    host_down(&mut test, 3);
-    let mut stuck = vec![test.send_now(2, "in flight")];
-    while stuck.len() < 2 {
-        stuck.extend(try_append(&mut test, None).ok().filter(|delivery| delivery.partition() == 2));
-        test.harness.poll();
-    }
-    let deadline = test.harness.now + secs(5);
-    while stuck[1].partition() == 2 {
-        assert!(test.harness.step(deadline), "the record has not moved");
-    }
-    assert_eq!(stuck[1].attempts(), 1);
-}
-
-#[test]
-fn unhealthy_38_keyless_records_stay_if_all_brokers_are_silent() {
+fn unhealthy_38_keyless_records_fill_their_batches_if_all_brokers_are_silent() {
     let mut test = three(config());
     (1..=3).for_each(|broker| host_down(&mut test, broker));
     let finds_out: Vec<_> = (0..3).map(|partition| test.send_now(partition, "finds out")).collect();

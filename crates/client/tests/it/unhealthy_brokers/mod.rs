@@ -5,7 +5,7 @@
 //!
 //! 1. Records for a dead broker's partitions wait until there is a new leader, and at most half a second longer. Records for other
 //!    partitions do not wait: `reach_1_…`, `unhealthy_35_and_37_…`, `unhealthy_36_…`.
-//! 2. Records without a key do not wait for a dead broker, unless they are already in flight to it: `reach_2_…`, `unhealthy_38_…`.
+//! 2. New records without a key avoid a dead broker as soon as it is suspected: `unhealthy_38_…`.
 //! 3. A dead host among the bootstrap addresses does not delay the first record: `reach_3_…`, `unhealthy_39_…`.
 //! 4. A slow broker costs at most four metadata requests per second. It keeps its batches while its leader epoch is the newest one, and
 //!    nothing is written twice: `reach_4_…`.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use milena::Record;
 use milena::metadata::RefreshReason;
 use milena_broker::EmbeddedCluster;
 use milena_protocol::records::BatchHeader;
@@ -73,65 +72,6 @@ async fn reach_1_other_partitions_do_not_wait_for_a_dead_broker() -> TestResult 
     gone.heal();
     all_acknowledged(of_the_sick).await?;
     assert_written(&cluster, PARTITIONS, 500).await?;
-    producer.close(LIMIT).await?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reach_2_queued_keyless_records_leave_a_dead_broker() -> TestResult {
-    const SPREAD: &str = "spread";
-    let cluster = cluster(AN_HOUR).await?;
-    cluster.create_topic(SPREAD, PARTITIONS.end, 1).await?;
-    let sick = PARTITIONS.into_iter().find(|partition| cluster.leader(SPREAD, *partition) == Some(3));
-    let sick = sick.ok_or("broker 3 leads nothing")?;
-    let settings = [
-        // Only one request in flight, so that later records wait in the client.
-        ("max.in.flight.requests.per.connection", "1"),
-        // Each record gets its own batch, and each batch a random partition.
-        ("batch.size", "512"),
-        ("partitioner.adaptive.partitioning.enable", "false"),
-        ("milena.suspicion.floor.ms", "3000"),
-    ];
-    let producer =
-        settings.into_iter().fold(patient(&cluster), |builder, (key, value)| builder.set(key, value));
-    let producer = producer.build()?;
-    for partition in PARTITIONS {
-        acknowledged(producer.send(Record::to(SPREAD).partition(partition).value("")).await?).await?;
-    }
-    let gone = cluster.black_hole(3)?;
-    let (mut in_flight, mut rescued) = (None, Vec::new());
-    for number in 0_u32.. {
-        let value = format!("{number:0600}");
-        let delivery = producer.send(Record::to(SPREAD).value(&value)).await?;
-        match (delivery.partition() == sick, &in_flight) {
-            (true, None) => {
-                in_flight = Some(delivery);
-                // When a later record is acknowledged, this one is in flight in a batch of its own.
-                let healthy = (sick + 1) % PARTITIONS.end;
-                acknowledged(producer.send(Record::to(SPREAD).partition(healthy).value("")).await?).await?;
-            }
-            (true, Some(_)) => rescued.push(delivery),
-            (false, _) => assert_ne!(acknowledged(delivery).await?.partition, sick),
-        }
-        if rescued.len() == 5 {
-            break;
-        }
-        assert!(number < 1_000, "no record was placed on the partition of the dead host");
-    }
-    for delivery in rescued {
-        assert_ne!(acknowledged(delivery).await?.partition, sick, "the host is dead all the time");
-    }
-    // By now the broker is suspected.
-    for number in 0..100 {
-        let delivery = producer.send(Record::to(SPREAD).value(&number.to_string())).await?;
-        assert_ne!(acknowledged(delivery).await?.partition, sick);
-    }
-    let in_flight = in_flight.ok_or("nothing was sent to the dead host")?;
-    gone.heal();
-    // If a metadata request was in flight to the dead host, this record has waited too, and has moved. Either way it is written once.
-    let has_stayed = acknowledged(in_flight).await?.partition == sick;
-    let next = acknowledged(producer.send(Record::to(SPREAD).partition(sick).value("")).await?).await?;
-    assert_eq!(next.offset, Some(1 + i64::from(has_stayed)));
     producer.close(LIMIT).await?;
     Ok(())
 }

@@ -415,12 +415,6 @@ impl NetworkClient {
         lanes.any(|(_, state)| state.suspected_since.is_some())
     }
 
-    /// Returns until when a suspected node may be healthy, and only its link slow.
-    pub(crate) fn may_be_slow_until(&self, node: NodeId) -> Instant {
-        let state = self.nodes.get((node, Lane::Main).into()).zip(self.suspicion_floor);
-        state.map_or(Instant::ORIGIN, |(state, floor)| state.may_be_slow_until(floor))
-    }
-
     /// Changes whenever a node becomes suspected or is no longer suspected.
     pub(crate) fn suspicion_changes(&self) -> u64 {
         self.suspicion_changes

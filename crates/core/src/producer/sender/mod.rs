@@ -65,8 +65,6 @@ struct Settings {
     adaptive: bool,
     /// Whether batches in flight to a former leader may be sent to the new one.
     resends_to_new_leader: bool,
-    /// Whether records without a key leave a partition whose leader is missing or suspected.
-    moves_records: bool,
     availability_timeout: Duration,
 }
 
@@ -161,9 +159,8 @@ impl Sender {
                 compression_level: config.compression_level(),
                 in_order: client.max_in_flight == 1,
                 adaptive: config.partitioner_adaptive,
-                resends_to_new_leader: config.moves_records
+                resends_to_new_leader: config.resends_to_new_leader
                     && (config.idempotence || config.take_back_duplicates),
-                moves_records: config.moves_records,
                 availability_timeout: config.partitioner_availability_timeout,
             },
             accumulator,
@@ -283,10 +280,7 @@ impl RequestManager<ProducerState> for Sender {
         }
         self.route(turn);
         self.update_load(&turn.client.network, now);
-        if self.limit_suspected_memory(&turn.client.network, now) {
-            self.take_arrivals(now);
-            self.route(turn);
-        }
+        self.limit_suspected_memory(&turn.client.network);
         if !turn.state.is_transactional() || self.follow_transaction(turn) {
             self.send_all(turn);
         }

@@ -246,39 +246,19 @@ pub(super) struct SuspectedMemory {
 }
 
 impl Sender {
-    /// Limits the memory for suspected brokers. Moves records without a key that were never sent to partitions of other brokers. Returns
-    /// whether any records were moved.
-    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient, now: Instant) -> bool {
+    /// Limits the memory of the partitions whose leader is suspected or missing, so that the others keep their rate (unhealthy_37).
+    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient) {
         if !network.any_suspected()
             && self.routes.leaderless.is_empty()
             && self.suspected_memory.partitions.is_empty()
         {
-            return false;
+            return;
         }
         let as_of = (self.routes.version, network.suspicion_changes());
         if self.suspected_memory.as_of != as_of {
             self.suspected_memory = SuspectedMemory { partitions: self.find_suspected(network), as_of };
             self.accumulator.pool().set_suspected(&self.suspected_memory.partitions);
         }
-        let Some(cluster) = self.routes.cluster.clone().filter(|_| self.settings.moves_records) else {
-            return false;
-        };
-        let mut rescued = false;
-        for id in self.suspected_memory.partitions.keys() {
-            let Some(partition) = self.partitions.expected(*id) else { continue };
-            // A moved record can follow later ones in its new partition, so a slow link must not move it (unhealthy_66).
-            let moves_at =
-                partition.leader.map_or(Instant::ORIGIN, |leader| network.may_be_slow_until(leader));
-            if now < moves_at {
-                self.wake_at = self.wake_at.min(moves_at);
-            } else if let Some(topic) = cluster.topic(&partition.queue.topic) {
-                // If no broker responds, leave all records in place. Moving them would only create small batches.
-                let leader = |id| topic.partition(id).and_then(|partition| partition.leader);
-                let is_usable = |id| leader(id).is_some_and(|leader| !network.is_suspected(leader));
-                rescued |= self.accumulator.rescue(topic, &partition.queue, is_usable);
-            }
-        }
-        rescued
     }
 
     /// The partitions whose records cannot be sent, each with the reason.
@@ -321,7 +301,7 @@ impl Sender {
     pub(super) fn update_load(&mut self, network: &NetworkClient, now: Instant) {
         let suspects = network.any_suspected();
         let nothing_to_do = !suspects && (!self.settings.adaptive || self.active.is_empty());
-        // Update immediately after a new suspicion. Otherwise a record could be moved back to the partition that it comes from.
+        // Update immediately after a new suspicion. A record that is placed on a suspected leader stays there.
         let suspicions = network.suspicion_changes();
         let is_due = now >= self.load.next_at || self.load.as_of != suspicions;
         if !is_due || (nothing_to_do && self.load.topics.is_empty()) {

@@ -6,8 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use milena_core::config::{Acks, ProducerConfig};
-use milena_core::producer::{Append, Delivery};
-use milena_core::record::Record;
+use milena_core::producer::Delivery;
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::SmallRng;
@@ -416,41 +415,4 @@ fn unhealthy_62_acks_0_stays_on_its_connection() {
 fn unhealthy_63_second_connection_spares_a_slow_link() {
     let mut test = Test::warm(config(), 1, &[1]);
     assert_link_is_used_well(&mut test, 4_000, 80, 1);
-}
-
-/// Sends 1,000 records without a key, and checks the order in each of the three partitions.
-#[track_caller]
-fn assert_keyless_records_keep_their_order(test: &mut Test) {
-    let topic = test.topic();
-    let send = |n: usize| match test.append(&topic, &Record::to("t").value(&format!("{n:0RECORD_BYTES$}")), 0)
-    {
-        Ok(Append::Appended(delivery)) => delivery,
-        other => panic!("{other:?}"),
-    };
-    let sent = (0..1_000).map(send).collect();
-    assert!(test.outcomes(sent).iter().all(Result::is_ok));
-    assert!((0..3).all(|partition| test.values(partition).is_sorted()));
-}
-
-#[test]
-fn unhealthy_66_slow_link_moves_no_records() {
-    let mut test = Test::warm(config(), 3, &[1, 2, 3]);
-    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(30_000), true);
-    assert_keyless_records_keep_their_order(&mut test);
-}
-
-#[test]
-fn unhealthy_66_slow_start_moves_no_records() {
-    for api in [ApiKey::ApiVersions, ApiKey::InitProducerId] {
-        let mut test = Test::new(config(), 3, &[1, 2, 3]);
-        let logs = Rc::clone(&test.logs);
-        test.harness.peer.script(api, move |request, cluster| match api {
-            ApiKey::InitProducerId => {
-                Reply::After(secs(1), Box::new(logs.borrow_mut().serve(request, cluster)))
-            }
-            _ if request.broker == 3 => Reply::After(secs(1), Box::new(Reply::AsUsual)),
-            _ => Reply::AsUsual,
-        });
-        assert_keyless_records_keep_their_order(&mut test);
-    }
 }

@@ -1,7 +1,5 @@
 //! Transactions while leaders and coordinators do not respond.
 
-use milena_core::record::Record;
-
 use super::*;
 use crate::support::{Peer, Reach};
 
@@ -101,27 +99,6 @@ fn transactions_22_batch_is_taken_back_if_brokers_verify() {
         let moved = test.produced().pop().unwrap();
         assert_eq!((moved.broker, moved.header.producer_epoch, moved.header.base_sequence), (3, 0, 1));
         assert_eq!(test.transact(1), (4, 1, 0));
-    }
-}
-
-#[test]
-fn transactions_23_keyless_records_leave_a_dead_leader() {
-    for version in [1, 2] {
-        let mut test = TransactionTest::new(version, &[("batch.size", "1")]).initialized();
-        let topic = test.topic();
-        kill_host(&mut test, 2);
-        test.harness.disconnect(2, "reset");
-        test.harness.advance(ms(1));
-        test.begin();
-        for _ in 0..30 {
-            test.append(&topic, &Record::to("t").value("v"), 0).unwrap();
-        }
-        test.commit().unwrap();
-        assert_eq!(test.values(0).len() + test.values(2).len(), 30);
-        assert!(!brokers_asked(&test, Produce).contains(&2));
-        if version == 1 {
-            assert_eq!(last::<AddPartitionsToTxnRequest>(&test).v3_and_below_topics[0].partitions, [0, 1, 2]);
-        }
     }
 }
 
