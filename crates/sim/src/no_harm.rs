@@ -1,6 +1,6 @@
 //! Checks that our inventions do no harm: a producer that delivers everything without them also does with them.
 //!
-//! The inventions are what Kafka's producer lacks: growing batches, suspicion, the second connection, hedging, and moved records. Faults
+//! The inventions are what Kafka's producer lacks: growing batches, suspicion, hedging, and early resends to a new leader. Faults
 //! come at fixed times, so both runs have the same world. Luck still differs, so a difference must persist in most schedules of that world.
 //!
 //! The consumer's invention is a fetch that fits the link. With it, no partition's records may arrive much later than with Kafka's sizes.

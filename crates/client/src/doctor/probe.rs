@@ -1,7 +1,7 @@
 //! [`Probe`]: one connection whose steps are timed.
 //!
 //! It runs the `NetworkClient`, the connection task and the login of a real client, so it fails where a client fails. It never calls
-//! `NetworkClient::poll`, so there are no other timeouts, and no second connections that would hide a failure.
+//! `NetworkClient::poll`, so there are no other timeouts.
 
 use std::collections::VecDeque;
 use std::io;
@@ -160,7 +160,7 @@ impl StepLog {
         self.pending.front().copied().unwrap_or(StepKind::Metadata)
     }
 
-    /// Does nothing for a step that a second connection repeats.
+    /// Does nothing for a step that a later connection repeats.
     fn complete(&mut self, kind: StepKind) {
         if self.pending.front() == Some(&kind) {
             self.pending.pop_front();

@@ -2,11 +2,17 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use milena_core::config::ClientConfig;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::Connector;
+
+/// An idle connection sends a keepalive probe after this time. Firewalls, NAT gateways and load balancers forget idle connections after
+/// a few minutes, and then drop their packets without a reset, which costs request.timeout.ms. The system's default of two hours is too late.
+const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// Opens plain TCP connections.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +30,7 @@ impl TcpConnector {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         // Nagle's algorithm would delay small requests (field_18).
         socket.set_nodelay(true)?;
-        socket.set_keepalive(true)?;
+        SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE_TIME))?;
         if let Some(bytes) = self.send_buffer {
             socket.set_send_buffer_size(bytes)?;
         }
@@ -70,6 +76,14 @@ mod tests {
         let sizes = (socket.send_buffer_size().unwrap(), socket.recv_buffer_size().unwrap());
         // Linux doubles the sizes.
         assert!(matches!(sizes, (21_000, 33_000) | (42_000, 66_000)), "{sizes:?}");
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn unhealthy_40_keepalive_starts_after_a_minute() {
+        let socket = TcpConnector::default().socket_for(([127, 0, 0, 1], 1).into()).unwrap();
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(SockRef::from(&socket).tcp_keepalive_time().unwrap(), Duration::from_secs(60));
     }
 
     #[tokio::test]

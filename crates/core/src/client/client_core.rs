@@ -98,7 +98,7 @@ impl ClientCore {
     pub(super) fn send_beyond_limit(
         &mut self,
         node: NodeId,
-        request: ClientRequest,
+        request: &ClientRequest,
         now: Instant,
     ) -> Option<RequestToken> {
         let owner = RequestOwner::Manager(self.caller);

@@ -32,8 +32,8 @@ pub struct UnsentRequest {
     pub retries_lost: bool,
     /// The maximum number of retries before the deadline.
     pub max_retries: u32,
-    /// Whether the broker may receive the request twice without harm. If so, the client repeats it on a second connection when the first
-    /// one is silent.
+    /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
+    /// timeout, because the broker's name has got another address.
     pub may_repeat: bool,
     /// The connection to send it on.
     pub lane: Lane,

@@ -95,7 +95,7 @@ impl TelemetryManager {
             self.nodes.iter().copied().filter(is_usable).min_by_key(|_| self.rng.random::<u32>())
         });
         let request = ClientRequest { may_repeat: true, ..ClientRequest::new(request, self.request_timeout) };
-        self.node.is_some_and(|node| turn.client.send_beyond_limit(node, request, turn.now).is_some())
+        self.node.is_some_and(|node| turn.client.send_beyond_limit(node, &request, turn.now).is_some())
     }
 
     /// Takes the next step. Returns when the one after it is due.

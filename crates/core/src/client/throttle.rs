@@ -117,7 +117,7 @@ mod tests {
                 let message = messages::$response { throttle_time_ms: 7, ..Default::default() };
                 message.encode(&mut encoder, version).expect("valid");
                 let body = encoder.finish().concat().into();
-                let response = Response { version, body, is_repeated: false, elements_max: 0 };
+                let response = Response { version, body, elements_max: 0 };
                 assert_eq!(throttle_time(ApiKey::$api, &response), Duration::from_millis(7));
             };
         }

@@ -250,7 +250,7 @@ impl ProducerConfig {
         }
     }
 
-    /// Turns off what Kafka's producer does not do: growing batches, suspicion, the second connection, hedging, and early resends to a new leader.
+    /// Turns off what Kafka's producer does not do: growing batches, suspicion, hedging, and early resends to a new leader.
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use milena_protocol::{ApiKey, Frame};
 
 use super::handshake::Handshake;
-use super::{ConnectionId, OutboundRequest, RequestToken};
+use super::{ConnectionId, RequestToken};
 use crate::engine::Command;
 use crate::time::Instant;
 
@@ -54,8 +54,6 @@ impl Channel {
     }
 }
 
-pub(super) type Repeatable = Box<dyn OutboundRequest>;
-
 /// A request that was sent and has no response yet.
 #[derive(Debug)]
 pub(super) struct InFlightRequest {
@@ -71,10 +69,8 @@ pub(super) struct InFlightRequest {
     pub(super) may_wait: Duration,
     /// Whether the broker sends a response. Without one, the request is complete when it is written (acks=0).
     pub(super) expects_response: bool,
-    /// The request, for sending it again on another connection. `None` if it must not be repeated.
-    pub(super) repeatable: Option<Repeatable>,
-    /// Whether it was also sent on another connection.
-    pub(super) is_repeated: bool,
+    /// Whether the broker may receive the request twice without harm.
+    pub(super) may_repeat: bool,
 }
 
 impl InFlightRequest {
@@ -157,24 +153,10 @@ impl InFlightRequests {
         self.queue.iter()
     }
 
-    /// Marks all requests as also sent on another connection.
-    pub(super) fn mark_repeated(&mut self) {
-        self.queue.iter_mut().for_each(|request| request.is_repeated = true);
-    }
-
-    /// Takes what is needed to repeat these requests again from the connection that has carried them first.
-    pub(super) fn take_over(&mut self, first: Self) {
-        for InFlightRequest { purpose, repeatable, .. } in first.queue {
-            if let Some(copy) = self.queue.iter_mut().find(|copy| copy.purpose == purpose) {
-                copy.repeatable = repeatable;
-            }
-        }
-    }
-
     /// Whether all requests may be sent again on another connection. Never with acks=0: later records would overtake those that are
     /// still on their way (unhealthy_62).
     pub(super) fn are_repeatable(&self) -> bool {
-        !self.has_unconfirmed_writes && self.queue.iter().all(|request| request.repeatable.is_some())
+        !self.has_unconfirmed_writes && self.queue.iter().all(|request| request.may_repeat)
     }
 
     /// Whether a close could destroy requests without a response: a response that meets a closed socket resets the connection.
@@ -189,8 +171,6 @@ impl InFlightRequests {
 
 #[cfg(test)]
 mod tests {
-    use milena_protocol::messages::MetadataRequest;
-
     use super::*;
 
     fn request(api: ApiKey, expects_response: bool) -> InFlightRequest {
@@ -204,8 +184,7 @@ mod tests {
             timeout: Duration::from_secs(30),
             may_wait: Duration::ZERO,
             expects_response,
-            repeatable: expects_response.then(|| Box::new(MetadataRequest::default()) as Repeatable),
-            is_repeated: false,
+            may_repeat: expects_response,
         }
     }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 use milena_protocol::{ApiKey, VersionRange};
 use rand::rngs::SmallRng;
 
-use super::backup_connection::{BackupConnection, OPEN_AFTER, REPEAT_AFTER, slowest_transfer};
 use super::channel::{Channel, InFlightRequest};
 use super::connect_race::{ADDRESSES_MAX, ConnectRace, OtherClusters};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
@@ -95,14 +94,12 @@ pub(super) struct NodeConnection {
     /// Counted in the main lane, for all lanes.
     pub(super) refusals: Refusals,
     pub(super) state: ConnectionState,
-    /// Whether a DNS lookup has no response yet.
-    pub(super) is_resolving: bool,
+    /// When the host's name may be looked up again while the host is silent. `None` while a DNS lookup has no response yet.
+    pub(super) next_lookup_at: Option<Instant>,
     /// The sockets that are connecting.
     pub(super) race: ConnectRace,
     /// The open connection.
     pub(super) channel: Option<Channel>,
-    /// A second connection, while the first one is silent.
-    pub(super) backup: Option<BackupConnection>,
     pub(super) outage: Outage,
     pub(super) throttled_until: Instant,
     /// When the connection was last used.
@@ -151,10 +148,9 @@ impl NodeConnection {
             distrusted_until: Instant::ORIGIN,
             refusals: Refusals::default(),
             state: ConnectionState::Disconnected,
-            is_resolving: false,
+            next_lookup_at: Some(Instant::ORIGIN),
             race: ConnectRace::default(),
             channel: None,
-            backup: None,
             outage: Outage::default(),
             throttled_until: Instant::ORIGIN,
             last_used: Instant::ORIGIN,
@@ -190,12 +186,10 @@ impl NodeConnection {
         self.state == ConnectionState::Disconnected && now >= self.retry_at && !self.retiring
     }
 
-    /// Whether the connection accepts requests. It does not if it is silent and has a backup connection: new requests would only wait, and
-    /// may not be repeatable.
+    /// Whether the connection accepts requests.
     pub(super) fn is_ready(&self, now: Instant) -> bool {
         self.state == ConnectionState::Ready
             && now >= self.throttled_until
-            && self.backup.is_none()
             && self.channel.as_ref().is_some_and(|channel| now < channel.renew_at && !channel.is_doubted)
     }
 
@@ -249,10 +243,9 @@ impl NodeConnection {
         deadline.unwrap_or(Instant::FAR_FUTURE)
     }
 
-    /// The open connection with this id: the main one or its backup connection.
+    /// The open connection, if it has this id.
     pub(super) fn channel_mut(&mut self, connection: ConnectionId) -> Option<&mut Channel> {
-        let backup = self.backup.as_mut().and_then(BackupConnection::channel_mut);
-        self.channel.iter_mut().chain(backup).find(|channel| channel.id == connection)
+        self.channel.as_mut().filter(|channel| channel.id == connection)
     }
 
     /// The reason why the node is unavailable, with its address. `None` if it responds, or no connection is needed.
@@ -301,28 +294,17 @@ impl NodeConnection {
         self.response_times.bound(floor).max(self.link.expected_transfer_time())
     }
 
-    /// When to open a backup connection, or to repeat the requests on it, if this connection stays silent.
-    pub(super) fn backup_at(&self, floor: Duration) -> Option<Instant> {
-        let silent_since = self.silent_since()?;
-        let (bound, in_flight) = (self.silence_bound(floor), &self.channel.as_ref()?.in_flight);
-        match &self.backup {
-            Some(backup) => Some(backup.next_at(silent_since + bound * REPEAT_AFTER)),
-            None if self.last_address.is_some() && in_flight.are_repeatable() => {
-                Some(silent_since + self.slowest_transfer().max(bound * OPEN_AFTER))
-            }
-            None => None,
+    /// When to look up the host's name again, because its open connection is silent. The host may have a new address.
+    pub(super) fn lookup_at(&self) -> Instant {
+        match (&self.channel, self.suspected_since, self.next_lookup_at) {
+            (Some(_), Some(suspected_since), Some(next_lookup_at)) => suspected_since.max(next_lookup_at),
+            _ => Instant::FAR_FUTURE,
         }
     }
 
     /// When a silent connection may be given up. A new one would not respond earlier, and on a distant link the response may be on its way.
     pub(super) fn abandon_at(&self) -> Instant {
         self.silent_since().map_or(Instant::ORIGIN, |since| since + self.setup_time.min(ABANDON_DELAY_MAX))
-    }
-
-    /// How long the requests in flight may be on a slow link.
-    fn slowest_transfer(&self) -> Duration {
-        let in_flight = self.channel.iter().flat_map(|channel| channel.in_flight.iter());
-        slowest_transfer(in_flight.map(|request| request.bytes).sum())
     }
 
     /// When the silence becomes suspicious. `None` if no response is expected, or the node is already suspected.
@@ -568,7 +550,7 @@ impl ClusterConnectionStates {
     pub(super) fn check_invariants(&self) {
         let mut sockets = BTreeMap::new();
         for (node, connection) in self.iter() {
-            let NodeConnection { state, channel, backup, race, .. } = connection;
+            let NodeConnection { state, channel, race, .. } = connection;
             let (is_ready, is_connecting) =
                 (*state == ConnectionState::Ready, *state == ConnectionState::Connecting);
             let is_in_setup = is_connecting || *state == ConnectionState::CheckingApiVersions;
@@ -579,7 +561,6 @@ impl ClusterConnectionStates {
                 "{node:?}, {state:?}: its socket"
             );
             assert!(is_connecting || race.is_empty(), "{node:?} is {state:?}, but opens sockets");
-            assert!(is_ready || backup.is_none(), "{node:?} is {state:?}, but has a backup connection");
             assert!(
                 is_ready || requests.all(InFlightRequest::is_handshake),
                 "{node:?} has requests too early"
@@ -589,9 +570,7 @@ impl ClusterConnectionStates {
                 "{node:?} has no timeout"
             );
             let open = channel.iter().map(|channel| channel.id).chain(race.sockets());
-            sockets.extend(
-                open.chain(backup.iter().filter_map(BackupConnection::connection)).map(|id| (id, node)),
-            );
+            sockets.extend(open.map(|id| (id, node)));
         }
         assert_eq!(
             sockets, self.by_connection,

@@ -2,7 +2,6 @@
 //!
 //! [`NetworkClient`] is the entry point. It knows nodes and requests, but no metadata.
 
-mod backup_connection;
 mod channel;
 mod cluster_connection_states;
 mod connect_race;

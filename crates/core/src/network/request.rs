@@ -106,13 +106,13 @@ pub struct ClientRequest {
     pub may_wait: Duration,
     /// Whether the broker sends a response. Without one (produce with acks=0) the request is complete when it is written.
     pub expects_response: bool,
-    /// Whether the broker may receive the request twice without harm. If so, the client repeats it on a second connection when the first
-    /// one is silent.
+    /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
+    /// timeout, because the broker's name has got another address.
     pub may_repeat: bool,
 }
 
 impl ClientRequest {
-    /// Creates a request in any common version. It expects a response and is never repeated.
+    /// Creates a request in any common version. It expects a response, and must not be repeated.
     pub fn new(request: impl OutboundRequest + 'static, timeout: Duration) -> Self {
         let versions = VersionRange::new(0, i16::MAX);
         Self {
@@ -150,8 +150,6 @@ pub struct Response {
     pub version: i16,
     /// The response without its header. Empty for a request without a response.
     pub body: Bytes,
-    /// Whether the request was also sent on a second connection, where its result is unknown.
-    pub is_repeated: bool,
     /// The limit for the elements of all arrays. An element of a few bytes can need a hundred bytes of memory.
     pub(crate) elements_max: usize,
 }

@@ -406,7 +406,7 @@ impl Reservation {
         self.account
     }
 
-    /// Moves the reservation to another account, even if that exceeds the account's limit: the records are already in the producer.
+    /// Moves the reservation to another account, even if that exceeds the limit of that account.
     pub(crate) fn move_to(&mut self, account: QueueId) {
         let mut state = self.pool.state.lock();
         state.discharge(self.bytes, self.account);

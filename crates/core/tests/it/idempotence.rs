@@ -84,7 +84,7 @@ fn idempotence_32_new_sequence_waits_for_batches_in_flight() {
 fn short_lived() -> ProducerConfig {
     let mut config = ProducerConfig { delivery_timeout: secs(5), ..config() };
     config.client.request_timeout = secs(4);
-    // Otherwise the client would repeat a batch without a response on a second connection.
+    // A suspected broker would get no further batches.
     config.client.suspicion_floor = ms(0);
     config
 }

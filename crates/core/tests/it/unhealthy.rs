@@ -555,58 +555,31 @@ fn unhealthy_39_unanswered_refresh_goes_to_the_next_broker() {
     }
 }
 
+/// A firewall has forgotten the connection, but the broker is healthy and its name still has the same address.
 #[test]
-fn unhealthy_40_silent_connection_is_replaced_within_seconds() {
-    let mut test = three(config());
-    test.harness.peer.forget_connections_of(3);
-    let sent_at = test.harness.now;
-    let sent: Vec<Delivery> = ["a", "b", "c"].map(|value| test.send_now(2, value)).into();
-    assert!(test.outcomes(sent).iter().all(Result::is_ok));
-    let took = test.harness.now - sent_at;
-    assert!(took >= secs(3) && took < ms(3_100), "six times the floor of suspicion: {took:?}");
-    let sent_at = test.harness.now;
-    let next = test.send_now(2, "d");
-    assert!(test.outcome(next).is_ok());
-    assert!(test.harness.now - sent_at < ms(10), "the new connection serves from now on");
-    assert_eq!(test.values(2), ["a", "b", "c", "d"], "{}", test.transcript(2));
-    test.settle();
-    assert_eq!(test.harness.peer.connections_of(3).len(), 1);
+fn unhealthy_40_silent_connection_costs_the_request_timeout() {
+    for idempotence in [true, false] {
+        let mut test = three(ProducerConfig { idempotence, ..config() });
+        test.harness.peer.forget_connections_of(3);
+        let (sent_at, connects) = (test.harness.now, test.harness.peer.connects.len());
+        let sent: Vec<Delivery> = ["a", "b", "c"].map(|value| test.send_now(2, value)).into();
+        test.harness.advance(secs(29));
+        assert_eq!(test.harness.peer.connects.len(), connects);
+        assert!(test.outcomes(sent).iter().all(Result::is_ok));
+        assert!((secs(30)..secs(31)).contains(&(test.harness.now - sent_at)));
+        assert_eq!(test.values(2), ["a", "b", "c"], "{}", test.transcript(2));
+        test.settle();
+    }
 }
 
-/// The broker is slow, and then its host starts again without a reset.
-#[test]
-fn unhealthy_40_silent_second_connection_is_replaced_too() {
-    let mut test = three(config());
-    let sent_at = test.harness.now;
-    test.fault(Fault::WriteAndSwallow);
-    let sent = send_unanswered(&mut test, "a");
-    test.harness.advance(secs(4));
-    assert_eq!(test.harness.peer.connections_of(3).len(), 2);
-    test.harness.peer.forget_connections_of(3);
-    assert!(test.outcome(sent).is_ok());
-    assert!(test.harness.now - sent_at < ms(6_100), "{}", test.transcript(2));
-    assert_eq!(test.values(2), ["a"]);
-}
-
-#[test]
-fn unhealthy_68_second_connection_that_has_won_is_replaced() {
-    let mut test = three(config());
-    test.harness.peer.forget_connections_of(3);
-    test.fault(Fault::Slow(ms(1)));
-    test.fault(Fault::WriteAndSwallow);
-    let sent_at = test.harness.now;
-    let sent: Vec<Delivery> = ["a", "b"].map(|value| test.send_now(2, value)).into();
-    assert!(test.outcomes(sent).iter().all(Result::is_ok));
-    assert!(test.harness.now - sent_at < secs(20), "{}", test.transcript(2));
-    assert_eq!(test.values(2), ["a", "b"]);
-}
-
-/// The first copy waits for a follower. The leader refuses the other copies until that follower is back.
+/// The former leader does not respond. The new one refuses the batch until it has enough replicas.
 #[test]
 fn unhealthy_67_early_attempts_do_not_use_up_retries() {
     for (refusals, is_delivered) in [(10, true), (1_000, false)] {
         let mut test = three(ProducerConfig { retries: 1, ..config() });
-        let (sent_at, sent) = (test.harness.now, send_unanswered(&mut test, "a"));
+        test.fault(Fault::WriteAndSwallow);
+        let (sent_at, sent) = (test.harness.now, test.send_now(2, "a"));
+        test.harness.peer.cluster.move_leader("t", 2, 1);
         (0..refusals).for_each(|_| test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS)));
         assert_eq!(test.outcome(sent).is_ok(), is_delivered, "{}", test.transcript(2));
         assert!(test.harness.now - sent_at < secs(40), "then `retries` counts again");
@@ -661,57 +634,6 @@ fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
     test.shared.begin_close(asked_at + secs(10));
     test.harness.run_until(secs(1), |harness| harness.engine.is_closed());
     assert!(test.harness.now - asked_at >= ms(100));
-}
-
-#[test]
-fn unhealthy_40_without_idempotence_nothing_is_sent_twice() {
-    let mut test = three(ProducerConfig { idempotence: false, ..config() });
-    test.harness.peer.forget_connections_of(3);
-    let (sent_at, connects) = (test.harness.now, test.harness.peer.connects.len());
-    let sent = test.send_now(2, "a");
-    test.harness.advance(secs(29));
-    assert_eq!(test.harness.peer.connects.len(), connects);
-    assert!(test.outcome(sent).is_ok());
-    assert!(test.harness.now - sent_at > secs(30), "request.timeout.ms");
-}
-
-#[test]
-fn unhealthy_40_response_closes_the_second_connection() {
-    let mut test = three(config());
-    test.fault(Fault::Slow(secs(4)));
-    test.fault(Fault::Slow(secs(4)));
-    let sent_at = test.harness.now;
-    let sent = test.send_now(2, "a");
-    test.harness.run_until(secs(5), |harness| harness.peer.count(ApiKey::Produce) == 5);
-    assert_eq!(test.harness.peer.connections_of(3).len(), 2);
-    assert!(test.outcome(sent).is_ok());
-    assert_eq!(test.harness.now - sent_at, secs(4) + ms(1));
-    assert_eq!(test.harness.peer.connections_of(3).len(), 1);
-    assert_eq!(test.values(2), ["a"]);
-    test.settle();
-}
-
-/// Sends a record. Broker 3 writes it, but its response is lost.
-fn send_unanswered(test: &mut Test, value: &str) -> Delivery {
-    test.fault(Fault::WriteAndSwallow);
-    test.send_now(2, value)
-}
-
-/// The broker has written both batches, but its responses are lost. Then it rejects the batches until the first one expires.
-#[test]
-fn unhealthy_40_error_on_second_connection_is_inconclusive() {
-    let mut config = config();
-    (config.delivery_timeout, config.client.retry_backoff_max) = (secs(10), ms(100));
-    let mut test = three(config);
-    let first = send_unanswered(&mut test, "a");
-    test.harness.advance(ms(400));
-    let second = send_unanswered(&mut test, "b");
-    (0..1_000).for_each(|_| test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS)));
-    assert!(matches!(test.outcome(first), Err(ProduceError::TimedOut { .. })));
-    test.logs.borrow_mut().faults.clear();
-    assert!(test.outcome(second).is_ok());
-    assert_eq!(test.values(2), ["a", "b"], "{}", test.transcript(2));
-    test.settle();
 }
 
 /// The error of a record whose leader, broker 2, has never been reachable.

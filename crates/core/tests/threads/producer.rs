@@ -82,7 +82,7 @@ impl Model {
         if !config.idempotence {
             config.client.max_in_flight = 1;
         }
-        // A second connection takes much time in each schedule.
+        // A second broker takes much time in each schedule.
         let brokers = if config.client.suspicion_floor < ms(100) { 2 } else { 1 };
         Self { test: Test::new(config, brokers, &[1, brokers]), accepted: Rc::default() }
     }

@@ -281,10 +281,7 @@ fn check_promptness(
     history: &History,
 ) -> Option<(&'static str, String)> {
     let ProducerHistory { promises, world, freezes, .. } = conditions.machine;
-    // The second connection waits until the slowest link would have carried the requests (unhealthy_63).
-    let in_flight = conditions.machine.largest_request.saturating_mul(promises.max_in_flight.min(2));
-    let transfer = Duration::from_secs((in_flight >> 12) as u64);
-    let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)? + transfer;
+    let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)?;
     if world.is_slow
         || world.holds_requests
         || conditions.may_be_refused

@@ -36,7 +36,7 @@ pub(crate) fn shortfalls(history: &History) -> BTreeMap<u32, String> {
         is_compared(place.record.producer)
             && first_copies.get(&(place.topic_id, place.record)) == Some(&place.offset)
     };
-    // A broker that has forgotten the producer writes the copy on the second connection too (docs/produce.md).
+    // A broker that has forgotten the producer writes an early retry too (docs/produce.md).
     let is_once = |producer| {
         let is_forgotten =
             |of: &Conditions<'_>| of.machine.promises.is_idempotent && of.machine.world.expires_producers;

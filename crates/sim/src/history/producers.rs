@@ -133,7 +133,7 @@ pub struct ProducerPromises {
     pub metadata_max_idle: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
     pub recovery_time: Option<Duration>,
-    /// How long it may need to notice that, if it does not wait for request.timeout.ms (unhealthy_40).
+    /// How long it may need to notice that, if it does not wait for request.timeout.ms (unhealthy_36).
     pub prompt_time: Option<Duration>,
     /// Whether the program has set milena.suspect.memory.percent, and so wants records to be refused early.
     pub has_own_suspect_limit: bool,

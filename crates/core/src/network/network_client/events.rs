@@ -8,7 +8,7 @@ use milena_protocol::{ApiKey, DecodeError, Decoder, decode_response_header};
 use rand::RngExt;
 
 use super::{
-    ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, NetworkClient, NodeId, NodeLane,
+    ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, Lane, NetworkClient, NodeId, NodeLane,
     NodeStateChange, Purpose, StateChange,
 };
 use crate::authentication::{AuthenticationFailure, SaslBytes, SaslCommand};
@@ -27,6 +27,9 @@ const BYTES_PER_ELEMENT: usize = 32;
 
 /// A low milena.response.max.bytes must not refuse fetches, which may be larger.
 const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
+
+/// The pause between two lookups of the name of a broker whose open connection is silent.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 impl NetworkClient {
     /// Handles an event of the driver. Events of closed connections are ignored.
@@ -86,7 +89,7 @@ impl NetworkClient {
         if *state.node.host != *host {
             return;
         }
-        state.is_resolving = false;
+        state.next_lookup_at = Some(now + LOOKUP_INTERVAL);
         if state.state != ConnectionState::Connecting || !state.race.is_empty() {
             return self.follow_addresses(node, result.as_deref().unwrap_or_default(), now);
         }
@@ -100,15 +103,31 @@ impl NetworkClient {
         }
     }
 
-    /// Lets a connect or a second connection that is under way use the host's current addresses.
+    /// Moves a connection, or an attempt to connect, to the addresses that a lookup has found (connections_60).
+    ///
+    /// A broker in Kubernetes or a cloud often returns under the same name at a new address, while the old address drops all packets. The
+    /// open connection would then stay silent for request.timeout.ms. So the client closes it, but only if the broker is unresponsive,
+    /// because some names return other addresses with each lookup. It also waits if a request in flight could do harm when it is sent
+    /// again, like a produce request without idempotence: the broker may only be slow, and would then process both copies.
+    ///
+    /// `addresses` is empty after a failed lookup, which proves nothing.
     fn follow_addresses(&mut self, node: NodeLane, addresses: &[SocketAddr], now: Instant) {
-        let (Some(state), Some(first)) = (self.nodes.expected_mut(node), addresses.first()) else { return };
-        if state.state == ConnectionState::Connecting && state.race.update(addresses) {
+        if addresses.is_empty() {
+            return;
+        }
+        let is_unresponsive = self.is_suspected_for(node);
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        if let Some(channel) = &state.channel {
+            let has_moved = state.last_address.is_some_and(|connected| !addresses.contains(&connected));
+            // The end of a share session would release its records, also if no request is in flight.
+            let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
+            if is_unresponsive && has_moved && is_safe_to_close {
+                tracing::info!(node = node.id, address = %state.address, "the broker does not respond, and its name has a new address: connecting again");
+                let reason = "it does not respond, and its name has a new address";
+                self.disconnect(node, DisconnectCause::Abandoned, reason, now);
+            }
+        } else if state.state == ConnectionState::Connecting && state.race.update(addresses) {
             self.begin_attempt(node, now);
-        } else if state.backup.is_some() && state.last_address.is_some_and(|last| !addresses.contains(&last))
-        {
-            state.last_address = Some(*first);
-            self.open_backup(node, now);
         }
     }
 
@@ -128,15 +147,12 @@ impl NetworkClient {
         let timeout = self.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let handshake = state.new_handshake(&self.security);
-        if let Some(backup) = state.backup.as_mut().filter(|backup| backup.is_opening(connection)) {
-            backup.opened(connection, handshake, now + timeout);
-        } else if state.state == ConnectionState::Connecting {
-            let others = state.won(connection, handshake);
-            state.opened(timeout, now);
-            others.into_iter().for_each(|other| self.drop_connection(other));
-        } else {
+        if state.state != ConnectionState::Connecting {
             return bug!("{connection:?} has connected, but {node:?} does not wait for it");
         }
+        let others = state.won(connection, handshake);
+        state.opened(timeout, now);
+        others.into_iter().for_each(|other| self.drop_connection(other));
         self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 
@@ -149,21 +165,16 @@ impl NetworkClient {
             if self.in_flight(node) == 0 {
                 // With acks=0 no response will end the suspicion.
                 self.clear_suspicion(node);
-                self.drop_backup(node);
             }
         }
     }
 
     fn handle_progressed(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        if let Some(main) = state.channel.as_mut().filter(|main| main.id == connection) {
-            main.receiving_since.get_or_insert(now);
-            state.record_progress(now);
-            self.clear_suspicion(node);
-            self.drop_backup(node);
-        } else if let Some(backup) = &mut state.backup {
-            backup.keep_until(now + crate::network::backup_connection::PROGRESS_TIME);
-        }
+        let Some(channel) = state.channel_mut(connection) else { return };
+        channel.receiving_since.get_or_insert(now);
+        state.record_progress(now);
+        self.clear_suspicion(node);
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
@@ -176,10 +187,7 @@ impl NetworkClient {
         };
         let body = match body {
             Ok(body) => body,
-            Err(reason) => {
-                let cause = DisconnectCause::ProtocolViolation;
-                return self.end_channel(node, connection, cause, &reason, now);
-            }
+            Err(reason) => return self.disconnect(node, DisconnectCause::ProtocolViolation, &reason, now),
         };
         let Some(request) = channel.in_flight.take_answered() else {
             return bug!("{node:?} has lost the request of a response");
@@ -189,43 +197,16 @@ impl NetworkClient {
             state.link.record_fetch(body.len(), transfer_time, self.request_timeout);
         }
         let response = response_to(&request, body, self.max_response_size);
-        if !request.is_handshake() && !self.is_main(node, connection) {
-            self.backup_won(node, now);
-        }
-        self.note_response(node, connection, &request, now);
+        state.answered(&request, self.suspicion_floor, now);
         if request.is_handshake() {
+            // This does not end a suspicion: a broker that answers may still fail the handshake.
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
+            state.last_used = now;
+            self.clear_suspicion(node);
             self.metrics.note_response(node.id, &request, now);
             self.complete(node, &request, Ok(response));
             self.drop_retiring(now);
-        }
-    }
-
-    /// Whether this is the node's main connection, not its backup connection.
-    fn is_main(&self, node: NodeLane, connection: ConnectionId) -> bool {
-        let channel = self.nodes.get(node).and_then(|state| state.channel.as_ref());
-        channel.is_some_and(|channel| channel.id == connection)
-    }
-
-    /// Updates the node's state after a response on its main connection.
-    fn note_response(
-        &mut self,
-        node: NodeLane,
-        connection: ConnectionId,
-        request: &InFlightRequest,
-        now: Instant,
-    ) {
-        if !self.is_main(node, connection) {
-            return;
-        }
-        let Some(state) = self.nodes.expected_mut(node) else { return };
-        state.answered(request, self.suspicion_floor, now);
-        // A completed handshake request is not enough: a broker that answers may still fail the handshake.
-        if !request.is_handshake() {
-            state.last_used = now;
-            self.clear_suspicion(node);
-            self.drop_backup(node);
         }
     }
 
@@ -249,7 +230,7 @@ impl NetworkClient {
                 self.connect_failed(node, reason, now);
             }
         } else {
-            self.handle_hang_up(node, connection, reason, now);
+            self.handle_hang_up(node, reason, now);
         }
     }
 }
@@ -272,7 +253,7 @@ fn response_to(request: &InFlightRequest, body: Bytes, max_response_size: usize)
     } else {
         (max_response_size / BYTES_PER_ELEMENT).max(ELEMENTS_ALWAYS_ALLOWED)
     };
-    Response { version: request.version, body, is_repeated: request.is_repeated, elements_max }
+    Response { version: request.version, body, elements_max }
 }
 
 /// A shorter session gets a new connection, because Kafka refuses two logins on one connection within a second.
@@ -316,8 +297,7 @@ impl NetworkClient {
             timeout: self.request_timeout,
             may_wait: Duration::ZERO,
             expects_response: true,
-            repeatable: None,
-            is_repeated: false,
+            may_repeat: true,
         };
         let sasl = |command| Command::Sasl { connection, command };
         match channel.handshake.next(input)? {
@@ -347,9 +327,8 @@ impl NetworkClient {
         Ok(())
     }
 
-    /// Handles the end of a handshake. A backup connection stays unused until it has to replace the silent one.
+    /// Handles the end of a handshake.
     fn handshake_done(&mut self, node: NodeLane, connection: ConnectionId, now: Instant) {
-        let is_main = self.is_main(node, connection);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         if let Some(channel) = state.channel_mut(connection) {
             let can_renew = channel
@@ -362,12 +341,10 @@ impl NetworkClient {
                 now + lifetime.mul_f64(self.rng.random_range(0.85..0.95)).max(SESSION_USE_MIN)
             });
         }
-        if is_main {
-            state.ready(now);
-            self.clear_suspicion(node);
-            self.note_change(node, StateChange::Ready);
-            self.drop_retiring(now);
-        }
+        state.ready(now);
+        self.clear_suspicion(node);
+        self.note_change(node, StateChange::Ready);
+        self.drop_retiring(now);
     }
 
     fn fail_handshake(
@@ -396,7 +373,7 @@ impl NetworkClient {
             }
             _ => DisconnectCause::SetupFailed,
         };
-        self.end_channel(node, connection, cause, &error.to_string(), now);
+        self.disconnect(node, cause, &error.to_string(), now);
         if matches!(cause, DisconnectCause::AuthenticationFailed(_)) && !self.is_logged_in() {
             // Find out now whether the other brokers refuse too (security_30, security_31).
             let untried = self.nodes.mains().filter(|(_, state)| !state.has_failed_to_connect());
@@ -439,16 +416,14 @@ impl NetworkClient {
     }
 
     /// Handles a connection that the broker or the network has closed, and explains it if the settings may be the cause.
-    fn handle_hang_up(&mut self, node: NodeLane, connection: ConnectionId, reason: &str, now: Instant) {
-        let may_lack_login =
-            self.security.mechanism.is_none() && !self.was_bootstrapped && self.is_main(node, connection);
+    fn handle_hang_up(&mut self, node: NodeLane, reason: &str, now: Instant) {
+        let may_lack_login = self.security.mechanism.is_none() && !self.was_bootstrapped;
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let was_checked = std::mem::take(&mut state.may_require_sasl);
         if state.state == ConnectionState::CheckingApiVersions {
             let explained = state.note_hang_up(reason, self.security.has_tls);
-            return self.end_channel(
+            return self.disconnect(
                 node,
-                connection,
                 DisconnectCause::SetupFailed,
                 explained.as_deref().unwrap_or(reason),
                 now,
@@ -461,6 +436,6 @@ impl NetworkClient {
         state.may_require_sasl = may_lack_login && knows_sasl && !was_checked && state.in_flight() > 0;
         let cause =
             if state.may_require_sasl { DisconnectCause::FirstRequestDropped } else { DisconnectCause::Lost };
-        self.end_channel(node, connection, cause, reason, now);
+        self.disconnect(node, cause, reason, now);
     }
 }

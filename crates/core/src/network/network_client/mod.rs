@@ -89,7 +89,8 @@ pub enum DisconnectCause {
     ProtocolViolation,
     /// A request has timed out.
     RequestTimedOut,
-    /// The broker was suspected, and its responses were no longer needed.
+    /// The client has given up the connection to a suspected broker: its responses were no longer needed, or its name no longer leads to
+    /// the connected address.
     Abandoned,
     /// The connection was unused for connections.max.idle.ms.
     Idle,
@@ -305,16 +306,9 @@ impl NetworkClient {
 
     fn resolve(&mut self, node: NodeLane) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        state.is_resolving = true;
+        state.next_lookup_at = None;
         let (host, port) = (Arc::clone(&state.node.host), state.node.port);
         self.commands.push_back(Command::Resolve { node: node.id, host, port });
-    }
-
-    /// Looks up a silent host, which may have a new address (connections_60). Connects do not wait for the response: DNS may be down too.
-    fn resolve_again(&mut self, node: NodeLane) {
-        if self.nodes.get(node).is_some_and(|state| !state.is_resolving) {
-            self.resolve(node);
-        }
     }
 
     /// Tries an address of the host again in parallel, because none of them has responded.
@@ -325,7 +319,10 @@ impl NetworkClient {
             self.drop_connection(before);
         }
         self.connect(node, address, ConnectRace::record_retry);
-        self.resolve_again(node);
+        // The host may have a new address (connections_60). The attempts do not wait for the response, because DNS may be down too.
+        if self.nodes.get(node).is_some_and(|state| state.next_lookup_at.is_some()) {
+            self.resolve(node);
+        }
     }
 
     fn connect(
@@ -491,7 +488,7 @@ impl NetworkClient {
         if !self.can_send(node, now) {
             return Err(request);
         }
-        Ok(self.transmit(node, owner, request, now))
+        Ok(self.transmit(node, owner, &request, now))
     }
 
     /// Sends a request to a node that is ready, whatever the number of its requests in flight.
@@ -499,7 +496,7 @@ impl NetworkClient {
         &mut self,
         node: NodeLane,
         owner: RequestOwner,
-        request: ClientRequest,
+        request: &ClientRequest,
         now: Instant,
     ) -> RequestToken {
         let token = self.next_token(owner);
@@ -522,8 +519,7 @@ impl NetworkClient {
                     timeout: request.timeout,
                     may_wait: request.may_wait,
                     expects_response: request.expects_response,
-                    repeatable: Some(request.request).filter(|_| request.may_repeat),
-                    is_repeated: false,
+                    may_repeat: request.may_repeat,
                 };
                 if let Some(state) = self.nodes.get_mut(node)
                     && let Some(channel) = &mut state.channel
@@ -543,7 +539,7 @@ impl NetworkClient {
     }
 
     fn next_correlation(&mut self) -> i32 {
-        self.last_correlation = next_correlation(self.last_correlation);
+        self.last_correlation = self.last_correlation.checked_add(1).unwrap_or(0);
         self.last_correlation
     }
 
@@ -641,8 +637,4 @@ impl NetworkClient {
     fn handshake_timeout(&self) -> Duration {
         self.backoffs.setup_base().min(self.request_timeout)
     }
-}
-
-fn next_correlation(last: i32) -> i32 {
-    last.checked_add(1).unwrap_or(0)
 }

@@ -1,17 +1,15 @@
-//! Connections that are silent, idle or lost: timeouts, suspicion, backup connections, and how requests in flight fail.
+//! Connections that are silent, idle or lost: timeouts, suspicion, and how requests in flight fail.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
     ClientResponse, ConnectionId, ConnectionState, DisconnectCause, Lane, NetworkClient, NodeLane,
-    NodeStateChange, Purpose, RequestFailure, StateChange, next_correlation,
+    NodeStateChange, Purpose, RequestFailure, StateChange,
 };
 use crate::engine::Command;
-use crate::invariant::bug;
 use crate::network::Response;
-use crate::network::backup_connection::BackupConnection;
-use crate::network::channel::{InFlightRequest, InFlightRequests, Repeatable};
+use crate::network::channel::{InFlightRequest, InFlightRequests};
 use crate::network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection};
 use crate::network::suspicion::FailedAttempt;
 use crate::time::Instant;
@@ -25,7 +23,9 @@ impl NetworkClient {
         for node in self.nodes.ids() {
             self.suspect_if_silent(node, now);
             self.warn_if_unreachable(node, now);
-            self.race_if_silent(node, now);
+            if self.nodes.get(node).is_some_and(|state| now >= state.lookup_at()) {
+                self.resolve(node);
+            }
             let Some(state) = self.nodes.get(node) else { continue };
             if now >= state.setup_deadline {
                 self.setup_timed_out(node, now);
@@ -60,10 +60,10 @@ impl NetworkClient {
         } else {
             Instant::FAR_FUTURE
         };
-        let floor = self.suspicion_floor;
-        let by_silence =
-            [floor.and_then(|floor| state.suspect_at(floor)), floor.and_then(|floor| state.backup_at(floor))];
-        let by_state = [
+        let suspect_at = self.suspicion_floor.and_then(|floor| state.suspect_at(floor));
+        let timeouts = [
+            suspect_at.unwrap_or(Instant::FAR_FUTURE),
+            state.lookup_at(),
             state.setup_deadline,
             state.race.next_at(),
             state.next_deadline(),
@@ -72,7 +72,7 @@ impl NetworkClient {
             idle,
             warn_at(state),
         ];
-        by_silence.into_iter().flatten().chain(by_state).min().unwrap_or(Instant::FAR_FUTURE)
+        timeouts.into_iter().min().unwrap_or(Instant::FAR_FUTURE)
     }
 
     fn suspect_if_silent(&mut self, node: NodeLane, now: Instant) {
@@ -180,102 +180,6 @@ fn warn_at(state: &NodeConnection) -> Instant {
     }
 }
 
-/// Opens a [`BackupConnection`] if the first connection is silent, and uses the one that responds.
-impl NetworkClient {
-    /// Opens the backup connection of a silent connection, or repeats the requests on it, whichever is due.
-    fn race_if_silent(&mut self, node: NodeLane, now: Instant) {
-        let (Some(floor), Some(state)) = (self.suspicion_floor, self.nodes.get_mut(node)) else { return };
-        if state.backup_at(floor).is_none_or(|at| now < at) {
-            return;
-        }
-        if state.backup.as_mut().is_some_and(|backup| backup.ready_channel().is_some()) {
-            self.repeat_on_backup(node, now);
-        } else {
-            self.open_backup(node, now);
-            self.resolve_again(node);
-        }
-    }
-
-    pub(super) fn open_backup(&mut self, node: NodeLane, now: Instant) {
-        self.drop_backup(node);
-        let Some(state) = self.nodes.expected_mut(node) else { return };
-        let Some(address) = state.last_address else { return bug!("{node:?} is open, but has no address") };
-        self.last_connection += 1;
-        let connection = ConnectionId(self.last_connection);
-        state.backup = Some(BackupConnection::new(connection, now));
-        let host = Arc::clone(&state.node.host);
-        self.nodes.bind(node, connection);
-        self.commands.push_back(Command::Connect { connection, node: node.id, host, address });
-    }
-
-    /// Sends the requests in flight on the silent connection also on the backup connection, in the same order.
-    fn repeat_on_backup(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.expected_mut(node) else { return };
-        let silent_since = state.silent_since().unwrap_or(now);
-        let may_wait = state.oldest().map_or(Duration::ZERO, |oldest| oldest.may_wait);
-        let (Some(silent), Some(backup)) = (&mut state.channel, &mut state.backup) else {
-            return bug!("{node:?} lacks one of its two connections");
-        };
-        let Some(channel) = backup.ready_channel() else {
-            return bug!("the backup of {node:?} is not ready");
-        };
-        let connection = channel.id;
-        let mut requests = Vec::with_capacity(silent.in_flight.len());
-        for request in silent.in_flight.iter() {
-            self.last_correlation = next_correlation(self.last_correlation);
-            let correlation_id = self.last_correlation;
-            let encode = |repeatable: &Repeatable| {
-                repeatable.encode(request.version, correlation_id, &self.client_id).ok()
-            };
-            let frame = request.repeatable.as_ref().and_then(encode);
-            let again = InFlightRequest {
-                correlation_id,
-                sent_at: now,
-                repeatable: None,
-                is_repeated: true,
-                ..*request
-            };
-            requests.extend(frame.map(|frame| (again, frame)));
-        }
-        if requests.len() < silent.in_flight.len() {
-            backup.lost(now);
-            return self.drop_connection(connection);
-        }
-        let commands = requests.into_iter().map(|(request, frame)| channel.transmit(request, frame));
-        self.commands.extend(commands);
-        silent.in_flight.mark_repeated();
-        // The pause doubles with each copy, so a broker that is only slow gets few of them.
-        backup.begin_race(now + may_wait + (now - silent_since));
-        tracing::debug!(node = node.id, address = %state.address, "a connection does not respond: sending its requests on a second connection");
-    }
-
-    /// Closes the backup connection, because the first connection has responded.
-    pub(super) fn drop_backup(&mut self, node: NodeLane) {
-        let backup = self.nodes.get_mut(node).and_then(|state| state.backup.take());
-        if let Some(connection) = backup.and_then(|backup| backup.connection()) {
-            self.drop_connection(connection);
-        }
-    }
-
-    /// Replaces the silent connection by its backup connection, which has responded first. All its requests continue there.
-    pub(super) fn backup_won(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.expected_mut(node) else { return };
-        let Some(mut channel) = state.backup.take().and_then(BackupConnection::into_channel) else {
-            return bug!("{node:?} has a response on a backup connection that is not open");
-        };
-        let silent = state.channel.take().map(|silent| {
-            channel.in_flight.take_over(silent.in_flight);
-            silent.id
-        });
-        state.channel = Some(channel);
-        state.take_up_handshake(now);
-        tracing::info!(node = node.id, address = %state.address, "replaced a connection that did not respond");
-        if let Some(silent) = silent {
-            self.drop_connection(silent);
-        }
-    }
-}
-
 /// How connections end, and how their requests in flight fail.
 impl NetworkClient {
     /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (connections_19).
@@ -304,7 +208,7 @@ impl NetworkClient {
             state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
         state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
         let retiring = state.retiring;
-        let (channel, backup) = (state.channel.take(), state.backup.take());
+        let channel = state.channel.take();
         let in_flight = channel.iter().flat_map(|channel| channel.in_flight.iter());
         let largest = in_flight.filter(|request| request.measures_link()).map(|request| request.bytes).max();
         match (cause, largest) {
@@ -316,8 +220,7 @@ impl NetworkClient {
             }
             _ => {}
         }
-        let open = channel.iter().map(|channel| channel.id);
-        let open = open.chain(backup.and_then(|backup| backup.connection())).chain(state.race.end());
+        let open = channel.iter().map(|channel| channel.id).chain(state.race.end());
         for connection in open.collect::<Vec<_>>() {
             self.metrics.note_end(connection, reason);
             self.drop_connection(connection);
@@ -343,25 +246,6 @@ impl NetworkClient {
         }
         if retiring {
             self.nodes.remove(node);
-        }
-    }
-
-    /// Closes the node's connection. If `connection` is the backup connection, closes only that one.
-    pub(super) fn end_channel(
-        &mut self,
-        node: NodeLane,
-        connection: ConnectionId,
-        cause: DisconnectCause,
-        reason: &str,
-        now: Instant,
-    ) {
-        let backup = self.nodes.get_mut(node).and_then(|state| state.backup.as_mut());
-        match backup.filter(|backup| backup.connection() == Some(connection)) {
-            Some(backup) => {
-                backup.lost(now);
-                self.drop_connection(connection);
-            }
-            None => self.disconnect(node, cause, reason, now),
         }
     }
 

@@ -32,7 +32,9 @@ use crate::config::{Acks, ProducerConfig};
 use crate::engine::Job;
 use crate::invariant::{CHECKED_PARTITIONS_MAX, bug};
 use crate::metadata::Metadata;
-use crate::network::{NetworkClient, NodeId, NodeStateChange, RequestToken};
+use crate::network::{
+    DisconnectCause, Lane, NetworkClient, NodeId, NodeStateChange, RequestToken, StateChange,
+};
 use crate::time::Instant;
 use crate::work;
 
@@ -299,6 +301,15 @@ impl RequestManager<ProducerState> for Sender {
     fn handle_node(&mut self, change: &NodeStateChange, turn: &mut ProducerTurn<'_>) {
         if let Some(failure) = turn.client.network.refusal_of_all_nodes(change) {
             self.fail_unauthenticated(&failure, turn);
+        }
+        // The requests of this connection fail next. Kafka's producer would still wait for them, so they do not use up `retries`.
+        if let StateChange::Disconnected { cause: DisconnectCause::Abandoned, .. } = change.change
+            && change.node.lane == Lane::Main
+        {
+            let in_flight = self.partitions.iter_mut().flat_map(|partition| &mut partition.in_flight);
+            for sent in in_flight.filter(|sent| sent.node == change.node.id) {
+                sent.batch.early_attempts.begin(turn.now + self.settings.request_timeout);
+            }
         }
     }
 

@@ -175,13 +175,7 @@ impl Sender {
                 let Some(place) = topic.find(partition.index, next) else { continue };
                 next = place + 1;
                 let queue = topic.partitions[place].1;
-                let Some(mut in_flight) = self.take_in_flight(queue, token) else { continue };
-                // The request was sent twice, and this is the result of one. The other one may have written the batch.
-                if response.is_repeated {
-                    in_flight.batch.may_be_written = true;
-                    in_flight.batch.completion().note_sent();
-                    in_flight.batch.early_attempts.begin(turn.now + self.settings.request_timeout);
-                }
+                let Some(in_flight) = self.take_in_flight(queue, token) else { continue };
                 let outcome = if partition.error_code.is_ok() {
                     PartitionOutcome::Written {
                         base_offset: Some(partition.base_offset).filter(|offset| *offset >= 0),

@@ -1,4 +1,4 @@
-//! Narrow links and small size limits: growing batches, suspicion and the second connection must do no harm there.
+//! Narrow links and small size limits: growing batches and suspicion must do no harm there.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -371,7 +371,6 @@ fn unhealthy_61_throttle_time_is_no_silence() {
     assert_eq!(test.produced().len(), 2);
 }
 
-/// The old socket would still deliver its bytes, behind those of the new one.
 /// Returns how long 2,000 records need at a broker that handles one request at a time, and needs seconds for every tenth.
 fn deliver_to_starved_broker(config: ProducerConfig) -> Duration {
     let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(500), ..config }, 1, &[1]);
@@ -405,6 +404,7 @@ fn suspicion_does_not_slow_down_a_starved_broker() {
     }
 }
 
+/// The old socket would still deliver its bytes, behind those of the new one.
 #[test]
 fn unhealthy_62_acks_0_stays_on_its_connection() {
     let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
@@ -412,7 +412,7 @@ fn unhealthy_62_acks_0_stays_on_its_connection() {
 }
 
 #[test]
-fn unhealthy_63_second_connection_spares_a_slow_link() {
+fn unhealthy_60_very_slow_link_keeps_its_connection() {
     let mut test = Test::warm(config(), 1, &[1]);
     assert_link_is_used_well(&mut test, 4_000, 80, 1);
 }

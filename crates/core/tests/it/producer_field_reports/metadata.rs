@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use milena_core::config::ProducerConfig;
+use milena_core::config::{Acks, ProducerConfig};
 use milena_core::metadata::RefreshReason;
 use milena_protocol::messages::{MetadataRequest, MetadataResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
@@ -339,24 +339,62 @@ fn move_broker(test: &mut Test) {
     test.harness.peer.dns.insert("b1".to_owned(), Ok(vec![address.ip()]));
 }
 
+/// The name changes at any time while the connection is silent. With a single retry, the record survives a refusal as well.
 #[test]
-fn connections_60_second_connection_uses_the_new_address() {
-    let mut test = Test::warm(config(), 1, &[1]);
-    test.harness.peer.forget_connections_of(1);
-    move_broker(&mut test);
-    let mut delivery = test.send(0, "a");
-    test.harness.advance(secs(5));
-    assert!(matches!(delivery.result(), Some(Ok(_))), "{}", test.harness.peer.transcript());
+fn connections_60_silent_connection_follows_the_new_address() {
+    for changes_after in (0..4_000).step_by(130).map(ms) {
+        let mut test = Test::warm(ProducerConfig { retries: 1, ..config() }, 1, &[1]);
+        test.harness.peer.forget_connections_of(1);
+        test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
+        let mut delivery = test.send(0, "a");
+        test.harness.advance(changes_after);
+        move_broker(&mut test);
+        test.harness.advance(ms(1_500));
+        assert!(matches!(delivery.result(), Some(Ok(_))), "{}", test.harness.peer.transcript());
+        assert_eq!(test.values(0), ["a"]);
+    }
 }
 
 #[test]
-fn connections_60_second_connection_needs_no_dns_response() {
+fn connections_60_name_is_looked_up_each_second_only_while_the_broker_is_silent() {
     let mut test = Test::warm(config(), 1, &[1]);
-    test.harness.peer.forget_connections_of(1);
-    test.harness.peer.dns_silent = true;
-    let mut delivery = test.send(0, "a");
-    test.harness.advance(secs(5));
-    assert!(matches!(delivery.result(), Some(Ok(_))), "{}", test.harness.peer.transcript());
+    test.harness.advance(secs(10));
+    test.harness.peer.resolves.clear();
+    test.fault(Fault::Slow(secs(10)));
+    let delivery = test.send(0, "a");
+    test.harness.advance(secs(20));
+    assert!(test.outcome(delivery).is_ok());
+    assert_eq!(test.harness.peer.resolves.len(), 10);
+}
+
+/// The broker is only slow in each case, so the record is written once on the first connection.
+#[test]
+fn connections_60_connection_stays_without_proof_or_with_an_unsafe_request() {
+    let plain = |acks| ProducerConfig { acks, idempotence: false, ..config() };
+    type ChangeDns = fn(&mut Test);
+    let cases: [(&str, ProducerConfig, ChangeDns); 6] = [
+        ("DNS does not respond", config(), |test| test.harness.peer.dns_silent = true),
+        ("the name is gone", config(), |test| drop(test.harness.peer.dns.remove("b1"))),
+        ("the name has no address", config(), |test| {
+            drop(test.harness.peer.dns.insert("b1".to_owned(), Ok(Vec::new())));
+        }),
+        ("the name has a further address", config(), |test| {
+            let addresses =
+                test.harness.peer.dns.get_mut("b1").expect("a name").as_mut().expect("its addresses");
+            addresses.insert(0, [10, 0, 1, 1].into());
+        }),
+        ("acks=all without idempotence", plain(Acks::All), move_broker),
+        ("acks=1", plain(Acks::Leader), move_broker),
+    ];
+    for (case, config, change_dns) in cases {
+        let mut test = Test::warm(config, 1, &[1]);
+        let connections = test.harness.peer.connections_of(1);
+        test.fault(Fault::Slow(secs(10)));
+        let delivery = test.send_now(0, "a");
+        change_dns(&mut test);
+        assert!(test.outcome(delivery).is_ok(), "{case}");
+        assert_eq!((test.produced().len(), test.harness.peer.connections_of(1)), (1, connections), "{case}");
+    }
 }
 
 #[test]

@@ -134,7 +134,7 @@ pub struct Bare {
     pub changes: Vec<NodeStateChange>,
     /// The nodes to stay connected to.
     pub wanted: Vec<i32>,
-    /// Whether new requests may be repeated on a second connection.
+    /// Whether new requests may be repeated without harm.
     pub may_repeat: bool,
     now: Instant,
 }
