@@ -4,6 +4,7 @@ use clap::Parser;
 
 mod behaviours;
 mod codegen;
+mod lines;
 mod mutants;
 mod public_api;
 mod source;
@@ -19,6 +20,8 @@ enum Command {
     Codegen(codegen::Args),
     /// Prints the behaviours in docs/dev/behaviours.md with their tests. Fails if a behaviour has no test.
     Behaviours,
+    /// Prints the lines of Rust code of each crate or of the given folders, without tests, comments and generated files.
+    Lines(lines::Args),
     /// Plants random defects in the code that keeps records safe, and prints those that no test finds. Needs cargo-mutants.
     Mutants(mutants::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
@@ -31,6 +34,7 @@ fn main() -> std::process::ExitCode {
         Command::Api => public_api::run(),
         Command::Codegen(args) => codegen::run(&args),
         Command::Behaviours => behaviours::run(),
+        Command::Lines(args) => lines::run(&args),
         Command::Mutants(args) => mutants::run(&args),
         Command::Tidy => tidy::run(),
     };

@@ -34,6 +34,11 @@ pub(crate) fn tracked_files(root: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+/// Whether the file is generated.
+pub(crate) fn is_generated(name: &str, text: &str) -> bool {
+    name.contains("/generated") || text.lines().take(5).any(|line| line.contains("@generated"))
+}
+
 /// Splits a source file into tokens.
 ///
 /// # Errors
@@ -141,6 +146,12 @@ pub(crate) fn attribute_name(attribute: &TokenStream) -> Option<String> {
         }
     }
     last.map(|ident| ident.to_string())
+}
+
+/// Whether the token is the brackets of `#[cfg(test)]`.
+pub(crate) fn is_cfg_test(brackets: &TokenTree) -> bool {
+    let TokenTree::Group(group) = brackets else { return false };
+    group.stream().to_string().replace(' ', "") == "cfg(test)"
 }
 
 /// Calls `visit` for all tokens, including those in groups, with the previous token and a slice from the current token on.

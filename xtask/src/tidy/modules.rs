@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-use crate::source::{self, is_punct};
+use crate::source::{self, is_cfg_test, is_punct};
 
 /// The name of this file, for messages.
 const THIS_FILE: &str = "xtask/src/tidy/modules.rs";
@@ -284,12 +284,6 @@ fn path_at(tokens: &[TokenTree]) -> Vec<String> {
         }
     }
     path
-}
-
-/// Whether the group of an attribute is `[cfg(test)]`.
-fn is_cfg_test(brackets: &TokenTree) -> bool {
-    let TokenTree::Group(group) = brackets else { return false };
-    group.stream().to_string().replace(' ', "") == "cfg(test)"
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-use crate::source::{self, attribute_name, is_call, is_punct};
+use crate::source::{self, attribute_name, is_call, is_generated, is_punct};
 
 /// Longer files are hard to understand.
 const MAX_LINES: usize = 1_000;
@@ -103,11 +103,6 @@ fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
             .push(format!("{name}:{line}: sleep in a test: wait for the event itself, or use virtual time"));
     });
     Ok(())
-}
-
-/// Whether the file is generated. The size limit does not apply to generated files.
-fn is_generated(name: &str, text: &str) -> bool {
-    name.contains("/generated") || text.lines().take(5).any(|line| line.contains("@generated"))
 }
 
 fn is_test_file(name: &str) -> bool {
