@@ -1,6 +1,6 @@
 //! The clients that the commands use. Their settings are the command's defaults, then those of `-F`, then those of `-X`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use milena::consumer::RebalanceListener;
 use milena::doctor::Doctor;
@@ -24,9 +24,6 @@ const WATCHED_AGE: (&str, &str) = ("metadata.max.age.ms", "1000");
 /// How long a topic may be missing while it is read to its end, in milliseconds. This is longer than the restart of a
 /// broker.
 pub(crate) const MISSING_TOPIC_TIMEOUT: (&str, &str) = ("milena.missing.topic.timeout.ms", "10000");
-/// How long brokers may take to learn of a new topic.
-const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
-const PROPAGATION_BACKOFF: Duration = Duration::from_millis(100);
 
 /// All settings of one client. Later ones override earlier ones.
 struct ClientSettings<'a>(Vec<(&'a str, &'a str)>);
@@ -79,16 +76,7 @@ pub(crate) fn transaction_timeout(cluster: &Cluster, overrides: &[Property]) -> 
 
 /// Returns the transactional.id in the producer's settings.
 pub(crate) fn transactional_id<'a>(cluster: &'a Cluster, overrides: &'a [Property]) -> Option<&'a str> {
-    producer_setting(cluster, overrides, "transactional.id")
-}
-
-/// Returns the value that the user has given to a setting of the producer.
-pub(crate) fn producer_setting<'a>(
-    cluster: &'a Cluster,
-    overrides: &'a [Property],
-    name: &str,
-) -> Option<&'a str> {
-    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).get(name)
+    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).get("transactional.id")
 }
 
 /// # Errors
@@ -209,24 +197,6 @@ pub(crate) async fn with_existing_cluster(
         anyhow::bail!("there is no cluster: {reason}");
     }
     with_admin(global, properties, command).await
-}
-
-/// Repeats a call while a broker does not know a new topic yet.
-pub(crate) async fn retry_while_topic_unknown<T>(
-    call: impl AsyncFn() -> anyhow::Result<T>,
-) -> anyhow::Result<T> {
-    let started_at = Instant::now();
-    let is_unknown = |error: &anyhow::Error| {
-        error.downcast_ref().map(milena::Error::kind) == Some(ErrorKind::UnknownTopic)
-    };
-    loop {
-        match call().await {
-            Err(error) if is_unknown(&error) && started_at.elapsed() < PROPAGATION_TIMEOUT => {
-                tokio::time::sleep(PROPAGATION_BACKOFF).await;
-            }
-            result => return result,
-        }
-    }
 }
 
 /// Adds advice to the error of a missing topic.

@@ -1,7 +1,7 @@
 //! The `milena` command.
 //!
 //! Start with [`args`] (the command line) and [`cluster`] (the cluster that a command uses). Each command has its own module: [`produce`],
-//! [`consume`], [`topics`], [`groups`], [`acls`], [`quotas`], [`mirror`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`check`],
+//! [`consume`], [`topics`], [`groups`], [`acls`], [`quotas`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`check`],
 //! [`incident`], [`doctor`], [`schemas_cmd`].
 #![forbid(unsafe_code)]
 
@@ -24,13 +24,11 @@ mod incident;
 mod input;
 mod manuals;
 mod metadata_cmd;
-mod mirror;
 mod offsets;
 mod os;
 mod output;
 mod produce;
 mod quotas;
-mod range_reader;
 mod reassign;
 mod registry;
 mod schemas_cmd;
@@ -106,7 +104,7 @@ fn main() -> ExitCode {
 async fn run(cli: Cli) -> anyhow::Result<Outcome> {
     let Cli { mut global, command } = cli;
     global.read_settings()?;
-    if !matches!(command, Command::Mirror(_) | Command::Schemas(_)) {
+    if !matches!(command, Command::Schemas(_)) {
         global.check_file_without_brokers()?;
     }
     match command {
@@ -137,7 +135,6 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         }
         Command::Acls(command) => acls::run(&global, &command).await,
         Command::Quotas(args) => quotas::run(&global, args.into_command()).await,
-        Command::Mirror(args) => mirror::run(&global, &args).await,
         Command::Metadata(args) => metadata_cmd::run(&global, &args).await,
         Command::Doctor(args) => doctor::run(&global, &args).await,
         Command::Users(command) => users::run(&global, &command).await,

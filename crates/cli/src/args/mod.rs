@@ -12,7 +12,6 @@ pub(crate) mod groups;
 mod help;
 mod manuals;
 mod metadata;
-mod mirror;
 mod produce;
 mod property;
 pub(crate) mod quotas;
@@ -39,7 +38,6 @@ pub(crate) use cluster::ClusterArgs;
 pub(crate) use consume::ConsumeArgs;
 pub(crate) use doctor::DoctorArgs;
 pub(crate) use metadata::MetadataArgs;
-pub(crate) use mirror::MirrorArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
 pub(crate) use property::Properties;
 pub(crate) use topic_spec::TopicSpec;
@@ -238,7 +236,6 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Acls(acls::AclsCommand),
     Quotas(quotas::QuotasArgs),
-    Mirror(MirrorArgs),
     Metadata(MetadataArgs),
     Doctor(DoctorArgs),
     #[command(subcommand)]

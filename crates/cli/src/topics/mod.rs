@@ -2,16 +2,22 @@
 
 mod records;
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context as _, bail};
-use milena::admin::{ConfigEntry, CreatedTopic, NewTopic, PartitionDescription, TopicDescription};
+use milena::admin::{ConfigEntry, CreatedTopic, NewTopic, PartitionDescription, PerItem, TopicDescription};
 use milena::{Admin, ErrorCode, ErrorKind};
 use serde_json::{Value, json};
 
 use crate::args::{CreateArgs, DeleteArgs, DescribeArgs, Global, ListArgs, TopicsCommand};
-use crate::client::{self, topic_error, with_admin};
+use crate::client::{topic_error, with_admin};
 use crate::cluster::Cluster;
 use crate::output::{Align, node_list, print, print_lines, table};
 use crate::{Outcome, configs, in_one_line, reassign, say};
+
+/// How long brokers may take to learn of a new topic.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
+const PROPAGATION_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Result<Outcome> {
     if let Some(reason) =
@@ -97,11 +103,21 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
+/// Waits until a broker knows a new topic. Kafka's brokers learn of it after the controller, so the next command of a script could miss it.
+///
+/// Any other error only ends the wait. `wait_for_leaders` would fail the command if one broker is behind a firewall.
+async fn wait_until_known(admin: &Admin, name: &str) {
+    let started_at = Instant::now();
+    while let Err(error) = admin.describe_topics([name]).await.and_then(PerItem::one)
+        && error.kind() == ErrorKind::UnknownTopic
+        && started_at.elapsed() < PROPAGATION_TIMEOUT
+    {
+        tokio::time::sleep(PROPAGATION_BACKOFF).await;
+    }
+}
+
 async fn report_created(admin: &Admin, name: &str, created: &CreatedTopic) -> anyhow::Result<()> {
-    // Kafka's brokers learn of the topic after the controller, so the next command of a script could miss it. An error only ends the wait.
-    // `wait_for_leaders` would fail the command if one broker is behind a firewall.
-    let describe = async || Ok(admin.describe_topics([name]).await?.one()?);
-    let _ = client::retry_while_topic_unknown(describe).await;
+    wait_until_known(admin, name).await;
     let plural = |count: i32| if count == 1 { "" } else { "s" };
     let size = match (created.partitions, created.replication_factor) {
         (Some(partitions), Some(replicas)) => {

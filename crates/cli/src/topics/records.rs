@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use milena::admin::OffsetSpec;
@@ -15,7 +16,6 @@ use crate::client::{self, Scope};
 use crate::cluster::Cluster;
 use crate::offsets::select_partitions;
 use crate::output::{partition_list, print, print_rows, successes};
-use crate::range_reader::RangeReader;
 use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say};
@@ -83,21 +83,29 @@ async fn known_ranges(admin: &Admin, partitions: &[TopicPartition]) -> anyhow::R
 }
 
 async fn count_records(
-    consumer: Consumer,
+    mut consumer: Consumer,
     logs: &LogRanges,
 ) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
     // With read_committed, a consumer stops before an open transaction.
     let readable = consumer.offsets_for(logs.keys().map(|at| (at.clone(), StartAt::End))).await?;
-    let ranges = logs.iter().zip(readable.values());
-    let mut reader = RangeReader::new(
-        consumer,
-        ranges.map(|((at, log), end)| (at.clone(), log.start..log.end.min(*end))),
-    )?;
+    let ranges =
+        logs.iter().zip(readable.values()).map(|((at, log), end)| (at.clone(), log.start..log.end.min(*end)));
+    let mut unfinished: LogRanges = ranges.filter(|(_, range)| !range.is_empty()).collect();
+    consumer.assign(unfinished.iter().map(|(at, range)| (at.clone(), StartAt::Offset(range.start))))?;
     let mut counts: BTreeMap<_, _> = logs.keys().map(|at| (at.clone(), 0)).collect();
-    while let Some(part) = reader.next_part().await? {
-        let count = counts.entry(part.partition.clone()).or_default();
-        for record in part.records() {
-            record?;
+    while !unfinished.is_empty() {
+        let records = consumer.poll().await?.context("the consumer was closed")?;
+        let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
+        let Some(&Range { end, .. }) = unfinished.get(&partition) else { continue };
+        if records.next_offset >= end {
+            unfinished.remove(&partition);
+            consumer.control().pause(&partition)?;
+        }
+        let count = counts.entry(partition).or_default();
+        for record in &records {
+            if record?.offset >= end {
+                break;
+            }
             *count += 1;
         }
     }

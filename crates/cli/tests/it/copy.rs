@@ -1,6 +1,8 @@
 //! Copying a topic with `milena consume | milena produce` keeps everything in the records.
 
-use crate::support::{Sandbox, earthquakes};
+use std::io::Write as _;
+
+use crate::support::{Finished, Running, Sandbox, earthquakes, words};
 
 /// A format with all parts of a record except its topic.
 const EVERYTHING: &str = r"%p/%o %T %K[%k] %S[%s] %h\n";
@@ -26,6 +28,90 @@ fn everything_in(sandbox: &Sandbox, topic: &str) -> Vec<Vec<u8>> {
     // Sort, because the order of the partitions may differ.
     records.sort();
     records
+}
+
+/// Two brokers for the recipe in the book. The source has the topic `orders` with [`RECORDS`].
+struct Recipe {
+    source: Sandbox,
+    target: Sandbox,
+    brokers: [(Running, String); 2],
+}
+
+impl Recipe {
+    fn new() -> Self {
+        let (source, target) = (Sandbox::new(), Sandbox::new());
+        let brokers = [source.broker("0"), target.broker("0")];
+        source.ok(&words("topics create -t orders -p 3 -c retention.ms=-1 -c max.message.bytes=3000000"));
+        source.run_with(&words("produce orders --json"), RECORDS).ok();
+        Self { source, target, brokers }
+    }
+
+    /// The script exactly as the book has it.
+    fn script() -> String {
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md"))
+            .unwrap();
+        let (_, section) = page.split_once("## Copy a topic\n").unwrap();
+        let (_, code) = section.split_once("```bash\n").unwrap();
+        code.split_once("```").unwrap().0.to_owned()
+    }
+
+    fn run(&self, script: &str) -> Finished {
+        self.target.run_script(script, &[("SOURCE", &self.brokers[0].1), ("TARGET", &self.brokers[1].1)])
+    }
+
+    fn copied(&self, partition: i32, format: &str) -> String {
+        self.target.ok(&words(&format!("consume orders -e -p {partition} -f {format}")))
+    }
+}
+
+#[test]
+fn command_04_recipe_of_the_book_keeps_all_parts_of_the_records() {
+    let recipe = Recipe::new();
+    recipe.run(&Recipe::script()).ok();
+    let copied = everything_in(&recipe.target, "orders");
+    assert_eq!(copied, everything_in(&recipe.source, "orders"));
+    assert!(copied.contains(&b"1/0 8 2[\xff\x00] 1[\xfe] h=\xff\n".to_vec()), "bytes that are no text");
+    assert!(copied.contains(&b"0/0 1517363399000 7[deleted] -1[] \n".to_vec()), "a tombstone");
+}
+
+#[test]
+fn command_04_recipe_copies_only_committed_records_and_numbers_them_again() {
+    let recipe = Recipe::new();
+    let produce = words("produce orders -p 1 --transactional-id import");
+    let start_transaction = |value: &str, offset: i64| {
+        let mut producer = recipe.source.start(&produce);
+        let mut input = producer.stdin();
+        writeln!(input, "{value}").unwrap();
+        let wait = format!("consume orders -p 1 -o {offset} -c 1");
+        assert_eq!(recipe.source.ok(&words(&wait)).trim_end(), value);
+        (producer, input)
+    };
+    // Partition 1 has one record so far. Each marker takes an offset, and the next producer aborts the open transaction.
+    let (aborted, _input) = start_transaction("aborted", 1);
+    aborted.kill();
+    recipe.source.run_with(&produce, "committed\n").ok();
+    let _open = start_transaction("open", 4);
+    recipe.run(&Recipe::script()).ok();
+    assert_eq!(recipe.copied(1, "%o:%S,"), "0:1,1:9,");
+}
+
+#[test]
+fn command_04_second_run_of_the_pipe_copies_the_records_again() {
+    let (recipe, script) = (Recipe::new(), Recipe::script());
+    recipe.run(&script).ok();
+    recipe.run(script.lines().last().unwrap()).ok();
+    assert_eq!(recipe.copied(0, "%T,"), "1517363399000,0,1517363399000,0,");
+}
+
+#[test]
+fn command_04_recipe_fails_after_a_refused_record_but_copies_the_others() {
+    let recipe = Recipe::new();
+    let lines = format!("{}\nlast\n", "x".repeat(2_000_000));
+    recipe.source.run_with(&words("produce orders -p 0 -X max.request.size=3000000"), lines).ok();
+    let finished = recipe.run(&Recipe::script());
+    assert_eq!(finished.status.code(), Some(1), "{}", finished.stderr);
+    assert!(finished.stderr.contains("1 record failed"), "{}", finished.stderr);
+    assert_eq!(recipe.copied(0, "%S,"), "-1,0,4,");
 }
 
 #[test]

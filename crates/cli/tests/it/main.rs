@@ -16,7 +16,6 @@ mod incident;
 mod kafka_setup;
 mod kcat;
 mod manuals;
-mod mirror;
 mod produce;
 mod read_committed;
 mod rights;

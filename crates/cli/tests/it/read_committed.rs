@@ -30,7 +30,7 @@ fn refused_line_aborts_only_its_transaction() {
 }
 
 #[test]
-fn consume_and_mirror_skip_open_and_aborted_transactions() {
+fn consume_skips_open_and_aborted_transactions() {
     let sandbox = Sandbox::new();
     let _broker = sandbox.broker("0");
     sandbox.run_with(&words(PRODUCE), "first\n").ok();
@@ -42,13 +42,10 @@ fn consume_and_mirror_skip_open_and_aborted_transactions() {
     assert_eq!(sandbox.ok(&words(COMMITTED)), "first\n");
     // The start is within the open transaction (command_10).
     assert_eq!(sandbox.ok(&words(&format!("{COMMITTED} -o 3"))), "");
-    sandbox.ok(&words("mirror --to ./copy -t t"));
 
     sandbox.run_with(&words(PRODUCE), "last\n").ok();
     assert_eq!(sandbox.ok(&words("consume -t t -c 2 -X isolation.level=read_committed")), "first\nlast\n");
     assert_eq!(sandbox.ok(&words(&format!("{COMMITTED} -g g"))), "first\nlast\n");
-    sandbox.ok(&words("mirror --to ./copy -t t"));
-    assert_eq!(sandbox.ok(&words("consume --data copy -t t -e")), "first\nlast\n");
 }
 
 #[test]

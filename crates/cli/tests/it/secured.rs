@@ -72,18 +72,8 @@ fn security_18_command_warns_once_of_an_unencrypted_login() {
     sandbox.file("login", format!("bootstrap.servers={bootstrap}\n{login}"));
     sandbox.run_with(&words("-F login produce -t t"), "hello\n").ok();
     // This command has two clients.
-    let finished = sandbox.run(&words("-F login mirror --to ./copy -t t"));
+    let finished = sandbox.run(&words("-F login topics offsets t --count"));
     assert_eq!(finished.stderr.matches("login is not encrypted").count(), 1, "{finished:?}");
-}
-
-#[test]
-fn mirror_uses_a_login_only_for_its_own_directory() {
-    let sandbox = Sandbox::new();
-    let (_broker, _) = start(&sandbox, &words("broker --secured --port 0"));
-    sandbox.run_with(&words("produce -t t"), "hello\n").ok();
-    sandbox.ok(&words("mirror --to ./first -t t"));
-    sandbox.ok(&words("--data second mirror --from ./data -t t"));
-    assert_eq!(sandbox.ok(&words("--data second consume -t t -e")), "hello\n");
 }
 
 #[test]

@@ -114,6 +114,15 @@ impl Sandbox {
         Running::new(self.command("sh", &[&script[..], args].concat()))
     }
 
+    /// Runs a Bash script that finds the command in its `PATH`, with these environment variables.
+    pub(crate) fn run_script(&self, script: &str, variables: &[(&str, &str)]) -> Finished {
+        let folder = Path::new(MILENA).parent().expect("the folder of the command");
+        let path = format!("{}:{}", folder.display(), std::env::var("PATH").expect("PATH"));
+        let mut command = self.command("bash", &["-c", script]);
+        command.env("PATH", path).envs(variables.iter().copied());
+        Running::new(command).finish()
+    }
+
     /// Runs a command with this standard input until it ends.
     pub(crate) fn run_with<S: AsRef<OsStr>>(&self, args: &[S], input: impl AsRef<[u8]>) -> Finished {
         let mut running = self.start(args);

@@ -6,7 +6,6 @@ mod chaos;
 mod doctor;
 mod exactly_once;
 mod hard_worlds;
-mod mirror_kills;
 mod mixed_group;
 mod real_kafka;
 mod share_group;
@@ -22,12 +21,11 @@ fn main() -> Result<()> {
         ["doctor", arguments @ ..] => doctor::run(arguments),
         ["exactly-once", arguments @ ..] => exactly_once::run(arguments),
         ["hard-worlds", arguments @ ..] => hard_worlds::run(arguments),
-        ["mirror-kills", arguments @ ..] => mirror_kills::run(arguments),
         ["mixed-group", arguments @ ..] => mixed_group::run(arguments),
         ["real-kafka", arguments @ ..] => real_kafka::run(arguments),
         ["share-group", arguments @ ..] => share_group::run(arguments),
         _ => bail!(
-            "name a subcommand: chaos, doctor, exactly-once, hard-worlds, mirror-kills, mixed-group, real-kafka or share-group"
+            "name a subcommand: chaos, doctor, exactly-once, hard-worlds, mixed-group, real-kafka or share-group"
         ),
     }
 }
