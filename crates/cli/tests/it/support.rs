@@ -4,12 +4,13 @@ use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::mpsc;
+use std::sync::{Once, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The timeout of a command. Longer than any test takes.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -194,6 +195,7 @@ impl Finished {
 
 impl Running {
     fn new(mut command: Command) -> Self {
+        stop_passing_on_ignored_sighup();
         let started_at = Instant::now();
         let child = command.spawn().expect("the command starts");
         let pid = Pid::from_child(&child);
@@ -311,6 +313,29 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+/// Lets the commands start with the default action for SIGHUP, also if the tests run under `nohup`.
+///
+/// A child inherits an ignored signal, and the command respects that, so a test that stops it with SIGHUP would wait for ever. A handler is
+/// not inherited. So if this process ignores SIGHUP, it gets a handler that does nothing instead, and still survives its terminal.
+fn stop_passing_on_ignored_sighup() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        // The command, too, only knows of an ignored signal where this file exists. SIGHUP is the lowest bit.
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let Some(ignored) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else { return };
+        if u64::from_str_radix(ignored.trim(), 16).expect("a mask of signals") & 1 == 1 {
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_io().build().expect("a runtime");
+            // Tokio never removes a handler, so it outlives the stream and the runtime.
+            let context = runtime.enter();
+            drop(signal(SignalKind::hangup()).expect("a handler for SIGHUP"));
+            drop(context);
+            // Unlike a drop, this is allowed in an asynchronous test.
+            runtime.shutdown_background();
+        }
+    });
 }
 
 /// Whether a command that has run for this time may have printed the line only because the machine is busy.
