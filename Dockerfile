@@ -4,7 +4,7 @@ RUN apk add --no-cache bash ca-certificates musl-dev
 WORKDIR /src
 COPY . .
 RUN target=$(rustc --print host-tuple) \
-    && SOURCE_DATE_EPOCH=0 packaging/release "$target" build \
+    && SOURCE_DATE_EPOCH=0 release/run "$target" build \
     && install -D "target/$target/dist/milena" /image/usr/bin/milena \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
     && install -d -m 1777 /image/tmp \

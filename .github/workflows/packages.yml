@@ -52,7 +52,7 @@ jobs:
         if: runner.os == 'Linux'
         run: python3 -m pip install ziglang==0.15.2 cargo-zigbuild==0.24.1
       - name: Build, try and pack the command
-        run: packaging/release "$TARGET" verify tarball deb wheel jar npm
+        run: release/run "$TARGET" verify tarball deb wheel jar npm
       - name: Test the packages in empty projects
         run: python3 packages/test all --packages target/packages
       - uses: actions/upload-artifact@v4
@@ -65,7 +65,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     env:
-      COMPOSE_FILE: packaging/compose.yaml
+      COMPOSE_FILE: release/compose.yaml
     steps:
       - uses: actions/checkout@v5
         with:

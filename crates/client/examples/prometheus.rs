@@ -1,7 +1,7 @@
 //! A service that produces and consumes, with a page for Prometheus.
 //!
 //! Without arguments, it prints the page once. With `--serve`, it runs until it is stopped, for the Prometheus and the dashboard in
-//! packaging/monitoring.
+//! release/monitoring.
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
 use std::io::{self, BufRead, BufReader, Write};

@@ -81,7 +81,7 @@ async fn documentation_and_dashboard_match_the_metrics() -> TestResult {
         );
     }
     let names: BTreeSet<String> = all.iter().map(Metric::prometheus_name).collect();
-    let dashboard = std::fs::read_to_string("../../packaging/monitoring/dashboard.json")?;
+    let dashboard = std::fs::read_to_string("../../release/monitoring/dashboard.json")?;
     for word in dashboard.split(|c: char| c != '_' && !c.is_alphanumeric()) {
         assert!(!word.starts_with("kafka_") || names.contains(word), "{word}");
     }

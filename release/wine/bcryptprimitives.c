@@ -1,6 +1,6 @@
-// Wine 8.0 lacks this library, from which Rust gets random numbers. It is only for packaging/smoke, and in no package.
+// Wine 8.0 lacks this library, from which Rust gets random numbers. It is only for release/smoke, and in no package.
 //
-//   python3 -m ziglang cc -target x86_64-windows-gnu -shared packaging/wine/bcryptprimitives.c -ladvapi32 \
+//   python3 -m ziglang cc -target x86_64-windows-gnu -shared release/wine/bcryptprimitives.c -ladvapi32 \
 //       -o "$WINEPREFIX/drive_c/windows/system32/bcryptprimitives.dll"
 
 // RtlGenRandom.

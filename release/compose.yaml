@@ -1,7 +1,7 @@
 # Three brokers in one container, for other containers and for this machine. See docs/platforms.md.
 #
-#   docker compose -f packaging/compose.yaml up --build
-#   docker compose -f packaging/compose.yaml exec kafka milena cluster kill 2
+#   docker compose -f release/compose.yaml up --build
+#   docker compose -f release/compose.yaml exec kafka milena cluster kill 2
 name: milena
 
 services:
