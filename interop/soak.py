@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs a cluster on disk and long-lived clients under random faults, and watches their resources (Linux).
 
-Fails if a process ends early, or if a record is lost, duplicated, out of order or from an aborted transaction.
+Fails if a process ends early, or if a record is lost, duplicated, out of order or from an aborted transaction. It also fails if
+the replicas of a partition differ, or if a broker without a fault stops serving while another broker has one.
 DIRECTORY keeps the data, the log of each process, faults.log and samples.csv. A run of an hour also writes soak.json there, which the
 benchmarks read from docs/results. Memory is the resident memory without the pages of files, such as the program's code.
 """
@@ -14,6 +15,7 @@ import random
 import re
 import signal
 import statistics
+import struct
 import subprocess
 import sys
 import threading
@@ -22,6 +24,11 @@ from pathlib import Path
 
 KEYS = 100
 TICK_SECONDS = 0.25
+BROKERS = [1, 2, 3]
+PARTITIONS = 4
+# Shorter than an operation of the hanging disk below, so that a probe notices a broker that waits for the disk of another one.
+PROBE_SECONDS = 3
+RECOVERY_SECONDS = 60
 TOPICS = {
     "idempotent": "-c retention.ms=600000",
     "transactional": "-c retention.ms=600000",
@@ -31,6 +38,7 @@ FAULTS = [
     "kill {0}", "stop {0}", "pause {0}", "black-hole {0}", "partition {0} {1}", "partition-clients {0}", "delay {0} 300",
     "throttle {0} 20000", "disk-full {0}", "slow-disk {0} 100", "clock-skew {0} 20000", "clock-skew {0} -- -20000",
     "intercept Produce lose-response --times 3", "intercept EndTxn disconnect --times 3",
+    "partition {0} {1} --one-way", "slow-disk {0} 5000",
 ]
 
 
@@ -69,7 +77,8 @@ class Soak:
         self.processes, self.readers, self.problems = {}, [], []
         self.samples = collections.defaultdict(list)
         self.cluster_memory = {}  # MiB at the end of each minute
-        self.sent = self.faults = 0
+        self.addresses, self.probe_partitions = {}, {}  # for each broker
+        self.sent = self.faults = self.probes = 0
 
     def elapsed(self):
         return time.monotonic() - self.started_at
@@ -90,9 +99,13 @@ class Soak:
 
     def start_cluster(self):
         settings = "-X min.insync.replicas=2 -X log.retention.check.interval.ms=10000"
-        self.start("cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}").stdout.readline()
+        bootstrap = self.start("cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}").stdout.readline()
+        self.addresses = dict(zip(BROKERS, bootstrap.strip().split(",")))
         for topic, cleanup in TOPICS.items():
-            self.run(f"topics create -t {topic} -p 4 -r 3 -c segment.ms=60000 {cleanup}")
+            self.run(f"topics create -t {topic} -p {PARTITIONS} -r 3 -c segment.ms=60000 {cleanup}")
+        self.run("topics create -t probe -p 3 -r 1 -c min.insync.replicas=1")
+        partitions = json.loads(self.run("topics describe probe --json"))["partitions"]
+        self.probe_partitions = {partition["replicas"][0]: partition["partition"] for partition in partitions}
 
     def start_clients(self):
         for topic in TOPICS:
@@ -127,14 +140,32 @@ class Soak:
             while self.is_running():
                 aborter = self.spawn("aborter", "produce -t transactional --transactional-id aborter")
                 print("aborted", file=aborter.stdin, flush=True)
-                fault = self.random.choice(FAULTS).format(*self.random.sample([1, 2, 3], 2))
-                seconds = self.random.randint(2, 15)
+                template, targets = self.random.choice(FAULTS), self.random.sample(BROKERS, 2)
+                fault, seconds = template.format(*targets), self.random.randint(2, 15)
+                faulty = [broker for place, broker in zip(["{0}", "{1}"], targets) if place in template]
                 print(time.strftime("%H:%M:%S", time.gmtime()), fault, f"for {seconds} s", file=log)
                 if subprocess.call(self.command + f"cluster --for {seconds}s {fault}".split(), stdout=log, stderr=log) == 0:
                     self.faults += 1
-                time.sleep(seconds + 5)
+                ends_at = time.monotonic() + seconds
+                # A fault without a broker intercepts the requests of all brokers.
+                for broker in set(BROKERS) - set(faulty or BROKERS):
+                    self.probe(broker, PROBE_SECONDS, f"during `{fault}`")
+                time.sleep(max(0, ends_at + 5 - time.monotonic()))
+                for broker in BROKERS:
+                    self.probe(broker, RECOVERY_SECONDS, f"after `{fault}`")
                 aborter.send_signal(self.random.choice([signal.SIGINT, signal.SIGKILL]))
                 aborter.wait()
+
+    def probe(self, broker, seconds, situation):
+        """Writes a record to the partition that only this broker has. It needs no producer id, so it depends on no other broker."""
+        produce = f"-b {self.addresses[broker]} produce -t probe -p {self.probe_partitions[broker]} -X enable.idempotence=false"
+        self.probes += 1
+        try:
+            with open("probe.log", "a") as log:
+                command = [self.command[0], *produce.split()]
+                subprocess.run(command, input=b"probe\n", stdout=subprocess.DEVNULL, stderr=log, timeout=seconds, check=True)
+        except subprocess.SubprocessError:
+            self.problems.append(f"broker {broker} did not acknowledge a record within {seconds} s {situation}")
 
     def sample(self):
         with open("samples.csv", "w", buffering=1) as csv:
@@ -152,7 +183,7 @@ class Soak:
         deadline = time.monotonic() + 120
         while any(len(reader.seen) < self.sent for reader in self.readers) and time.monotonic() < deadline:
             time.sleep(1)
-        print(f"{self.faults} faults, {self.sent} records for each topic")
+        print(f"{self.faults} faults, {self.probes} probes, {self.sent} records for each topic")
         for reader in self.readers:
             print(f"{reader.name}: {len(reader.seen)} records", dict(reader.counts) or "")
             if not reader.is_correct(self.sent):
@@ -165,6 +196,15 @@ class Soak:
         for name, process in self.processes.items():
             if not name.startswith("produce") and process.poll() is not None:
                 self.problems.append(f"{name} ended early")
+
+    def compare_replicas(self):
+        """Followers must store the leader's batches unchanged. Each replica is compacted on its own, so that topic is left out."""
+        deadline = time.monotonic() + RECOVERY_SECONDS
+        names = [f"{topic}-{partition}" for topic in ["idempotent", "transactional"] for partition in range(PARTITIONS)]
+        # A follower may still be catching up, or fetching the marker of a transaction that has timed out.
+        while (names := [name for name in names if not has_equal_replicas(name)]) and time.monotonic() < deadline:
+            time.sleep(1)
+        self.problems += [f"the replicas of {name} differ" for name in names]
 
     def print_resources(self):
         print("the median of each quarter of the run:")
@@ -185,6 +225,31 @@ class Soak:
         for process in reversed(self.processes.values()):
             process.kill()
             process.wait()
+
+
+def has_equal_replicas(partition):
+    """Compares the replicas byte for byte. Retention removes their segments at different times, so it begins where all have batches."""
+    try:
+        replicas = [read_batches(Path(f"data/broker-{broker}/logs/{partition}")) for broker in BROKERS]
+    except FileNotFoundError:  # Retention has just removed a segment.
+        return False
+    if not all(replicas):
+        return False
+    start = max(min(batches) for batches in replicas)
+    first, *others = ({offset: batch for offset, batch in batches.items() if offset >= start} for batches in replicas)
+    return all(other == first for other in others)
+
+
+def read_batches(replica):
+    """Returns the bytes of each batch in the segments of a replica, by its base offset."""
+    batches = {}
+    for segment in replica.glob("*.log"):
+        content, position = segment.read_bytes(), 0
+        while position + 12 <= len(content):
+            offset, length = struct.unpack_from(">qI", content, position)
+            batches[offset] = content[position:position + 12 + length]
+            position += 12 + length
+    return batches
 
 
 def resources(pid):
@@ -219,6 +284,7 @@ def main():
         soak.produce()
         faults.join()
         soak.check()
+        soak.compare_replicas()
         soak.print_resources()
         soak.write_results()
     finally:

@@ -106,8 +106,8 @@ fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
 }
 
 fn is_test_file(name: &str) -> bool {
-    // The faults of `chaos` and `hard-worlds` last for a time.
-    let has_timed_faults = name.contains("/chaos/") || name.contains("/hard_worlds/");
+    // The faults of `hard-worlds` last for a time.
+    let has_timed_faults = name.contains("/hard_worlds/");
     let is_interop = name.starts_with("interop/") && !has_timed_faults;
     name.contains("/tests/") || name.ends_with("tests.rs") || is_interop
 }

@@ -2,7 +2,6 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
-mod chaos;
 mod doctor;
 mod exactly_once;
 mod hard_worlds;
@@ -11,13 +10,12 @@ mod real_kafka;
 mod share_group;
 mod support;
 
-use anyhow::{Error, Result, bail};
+use anyhow::{Result, bail};
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["chaos", arguments @ ..] => chaos::run(arguments).map_err(Error::from_boxed),
         ["doctor", arguments @ ..] => doctor::run(arguments),
         ["exactly-once", arguments @ ..] => exactly_once::run(arguments),
         ["hard-worlds", arguments @ ..] => hard_worlds::run(arguments),
@@ -25,7 +23,7 @@ fn main() -> Result<()> {
         ["real-kafka", arguments @ ..] => real_kafka::run(arguments),
         ["share-group", arguments @ ..] => share_group::run(arguments),
         _ => bail!(
-            "name a subcommand: chaos, doctor, exactly-once, hard-worlds, mixed-group, real-kafka or share-group"
+            "name a subcommand: doctor, exactly-once, hard-worlds, mixed-group, real-kafka or share-group"
         ),
     }
 }
