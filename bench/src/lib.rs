@@ -9,7 +9,6 @@ mod host_down;
 mod page;
 mod plot;
 mod program;
-mod proxy;
 mod results;
 mod runtime;
 mod saved;

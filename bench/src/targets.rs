@@ -193,7 +193,7 @@ impl List<'_> {
         let tuned = best(self.saved.results("links"), links::ONE_PARTITION, "mb_per_s", is_peer);
         let ratio = self.ours(links::ONE_PARTITION, "mb_per_s") / tuned.map_or(f64::NAN, |peer| peer.1);
         self.add(links::ONE_PARTITION, "rate, × the best tuned peer", AtLeast(1.0), ratio);
-        let allowed = BYTES_IN_FLIGHT / 1e6 / links::LONG_LINK.round_trip.as_secs_f64();
+        let allowed = BYTES_IN_FLIGHT / 1e6 / links::LONG_ROUND_TRIP.as_secs_f64();
         let ratio = self.ours(links::PRODUCE, "mb_per_s") / allowed;
         self.add(links::PRODUCE, "rate, × what the requests in flight allow", AtLeast(0.9), ratio);
 

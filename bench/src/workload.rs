@@ -8,11 +8,11 @@ use anyhow::{Result, ensure};
 use milena::TopicPartition;
 use milena_bench_programs::Process;
 use milena_interop::RealKafka;
+use milena_interop::proxy::Proxy;
 
 use crate::check::{Found, Positions};
 use crate::client::{Client, Task};
 use crate::program::Program;
-use crate::proxy::Proxy;
 use crate::results::Figures;
 use crate::wire::{self, Placement};
 
@@ -177,7 +177,7 @@ impl Workload {
     }
 
     pub fn behind(self, proxy: &Proxy) -> Self {
-        Self { proxy: Some(proxy.bootstrap.clone()), ..self }
+        Self { proxy: Some(proxy.bootstrap()), ..self }
     }
 
     /// Creates a topic with the records.

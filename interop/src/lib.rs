@@ -31,6 +31,7 @@ mod milena;
 mod ports;
 mod process;
 mod program;
+pub mod proxy;
 pub mod tools;
 
 pub use clients::Client;

@@ -5,6 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use milena_interop::proxy::{Link, ListenOptions, Proxy};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use super::Section;
@@ -13,14 +14,13 @@ use crate::bench::Bench;
 use crate::client::{Client, Task};
 use crate::host_down::PortDown;
 use crate::program::Ended;
-use crate::proxy::{Link, Proxy};
 use crate::results::Figures;
 use crate::workload::{Cluster, Contestant, ROUNDS, Topic, Workload};
 
 pub const LONG: Section = Section {
     name: "links",
     title: "Links",
-    text: "A proxy adds 50 ms to each round trip. It has no limit and a window of 512 MiB, so socket buffers matter less than on a real link.
+    text: "A proxy adds 50 ms to each round trip. It has no limit and holds up to 512 MiB of responses, so socket buffers matter less than on a real link.
 Records have 1 kB, and those to read are in batches of 16. The time counts from the first Fetch or Produce request. Slow rows get fewer records.
 Milena has its defaults, and so have the peers, without compression. `tuned` consumers fetch 32 MiB. `tuned` producers have batches of 1 MB,
 large buffers, and requests of at least 8 MiB where that is a setting.",
@@ -61,7 +61,7 @@ pub const STARTS: [&str; 3] = ["first acknowledgement", "first record", "first r
 pub const FALLING: &str = "the link falls to 50 kB/s";
 pub const NEW_ADDRESS: &str = "the broker's name gets a new address";
 
-pub const LONG_LINK: Link = Link { round_trip: Duration::from_millis(50), limit: None, unlimited_bytes: 0 };
+pub const LONG_ROUND_TRIP: Duration = Duration::from_millis(50);
 const SIZE: u64 = 1_000;
 /// The records of a run that is fast despite the delay.
 const MANY_RECORDS: u64 = 400_000;
@@ -91,21 +91,32 @@ fn with_defaults_and_tuned(tuning: &'static [&'static str]) -> Vec<Contestant> {
     with_defaults().into_iter().chain(tuned).collect()
 }
 
+fn long_proxy(cluster: &Cluster) -> Result<Proxy> {
+    let link = Link { round_trip: LONG_ROUND_TRIP, ..Link::default() };
+    Proxy::start(&cluster.bootstrap, link, ListenOptions::default())
+}
+
+fn narrow_proxy(cluster: &Cluster, link: Link) -> Result<Proxy> {
+    let listen =
+        ListenOptions { has_small_buffer: true, has_small_segments: true, ..ListenOptions::default() };
+    Proxy::start(&cluster.bootstrap, link, listen)
+}
+
+fn narrow_link(bytes_per_second: u32) -> Link {
+    Link { uplink: Some(bytes_per_second), downlink: Some(bytes_per_second), ..Link::default() }
+}
+
 /// The seconds from the first Fetch or Produce request. It is an error if the records went around the proxy.
 fn transfer_seconds(proxy: &Proxy, records: f64, ended_at: Instant) -> Result<f64> {
-    let traffic = proxy.traffic();
-    ensure!(
-        traffic.bytes as f64 >= records * SIZE as f64,
-        "the proxy has carried only {} bytes",
-        traffic.bytes
-    );
+    let (traffic, bytes) = (proxy.traffic(), proxy.carried_bytes());
+    ensure!(bytes as f64 >= records * SIZE as f64, "the proxy has carried only {bytes} bytes");
     Ok((ended_at - traffic.first_transfer_at.context("no Fetch or Produce request")?).as_secs_f64())
 }
 
 fn long_link(bench: &mut Bench) -> Result<()> {
     let (cluster, many) = (kafka(bench, 1)?, bench.scaled(MANY_RECORDS));
     let run = |task, workload: Workload, topic: &Topic, one: &Contestant| {
-        let proxy = Proxy::start(&cluster.bootstrap, LONG_LINK)?;
+        let proxy = long_proxy(&cluster)?;
         let (mut figures, ended_at) = workload.behind(&proxy).run(task, topic, one)?;
         let records = figures.get("records");
         figures.set("mb_per_s", records * SIZE as f64 / 1e6 / transfer_seconds(&proxy, records, ended_at)?);
@@ -141,7 +152,7 @@ fn round_trips(bench: &mut Bench) -> Result<()> {
     let kinds = [(Task::Produce, false), (Task::Consume, false), (Task::Consume, true)];
     for (case, (task, is_in_group)) in STARTS.into_iter().zip(kinds) {
         bench.in_turns(case, with_defaults(), |one| {
-            let proxy = Proxy::start(&cluster.bootstrap, LONG_LINK)?;
+            let proxy = long_proxy(&cluster)?;
             let workload = Workload { is_in_group, ..one_record.clone() }.behind(&proxy);
             workload.run(task, if task == Task::Produce { &growing } else { &full }, one)?;
             let traffic = proxy.traffic();
@@ -173,11 +184,11 @@ fn narrow_links(bench: &mut Bench) -> Result<()> {
         run: Box::new(move |one| produce_narrow(&workload, link, cluster, one)),
     };
     let (half, paced) = (bench.scaled(4_000), ["--rate", "2000"]);
-    let falling = Link { limit: Some(50_000), unlimited_bytes: half * SIZE, ..Link::default() };
+    let falling = Link { fast_bytes: usize::try_from(half * SIZE)?, ..narrow_link(50_000) };
     cases.push(producers(FALLING.to_owned(), workload(2 * half, 6).producer(&paced), falling));
     for limit in [25_000, 200_000] {
-        let link = Link { limit: Some(limit), ..Link::default() };
-        let workload = workload(bench.scaled(NARROW_SECONDS * limit / SIZE), 6);
+        let link = narrow_link(limit);
+        let workload = workload(bench.scaled(NARROW_SECONDS * u64::from(limit) / SIZE), 6);
         let topic = fill(&workload, cluster)?;
         cases.push(producers(format!("{} kB/s, produce", limit / 1_000), workload.clone(), link));
         cases.push(Case {
@@ -222,8 +233,8 @@ fn finished(outcome: Result<Ended>, proxy: &Proxy, one: &Contestant) -> Result<O
 }
 
 fn share_of_link(link: Link, records: f64, seconds: f64) -> f64 {
-    let limit = link.limit.filter(|_| link.unlimited_bytes == 0);
-    limit.map_or(f64::NAN, |limit| records * SIZE as f64 / seconds / limit as f64)
+    let limit = link.uplink.filter(|_| link.fast_bytes == 0);
+    limit.map_or(f64::NAN, |limit| records * SIZE as f64 / seconds / f64::from(limit))
 }
 
 /// Reads the topic back, and returns the number of delivered records.
@@ -237,7 +248,7 @@ fn delivered(workload: &Workload, topic: &Topic, ended: Option<&Ended>) -> Resul
 }
 
 fn produce_narrow(workload: &Workload, link: Link, cluster: &Cluster, one: &Contestant) -> Result<Figures> {
-    let (topic, proxy) = (cluster.topic(workload.partitions)?, Proxy::start(&cluster.bootstrap, link)?);
+    let (topic, proxy) = (cluster.topic(workload.partitions)?, narrow_proxy(cluster, link)?);
     let program = workload.clone().behind(&proxy).program(Task::Produce, &topic, one);
     let ended = finished(program.run_within(NARROW_TIMEOUT), &proxy, one)?;
     let ended_at = ended.as_ref().map_or_else(Instant::now, |ended| ended.printed_at);
@@ -247,7 +258,7 @@ fn produce_narrow(workload: &Workload, link: Link, cluster: &Cluster, one: &Cont
 }
 
 fn consume_narrow(workload: &Workload, link: Link, topic: &Topic, one: &Contestant) -> Result<Figures> {
-    let proxy = Proxy::start(&topic.cluster.bootstrap, link)?;
+    let proxy = narrow_proxy(&topic.cluster, link)?;
     let program = workload.clone().behind(&proxy).program(Task::Consume, topic, one);
     let Some(ended) = finished(program.run_within(NARROW_TIMEOUT), &proxy, one)? else {
         return Ok(NARROW.figures([f64::NAN, f64::NAN, f64::NAN, 1.0]));
@@ -262,14 +273,15 @@ fn change_address(cluster: &Cluster, one: &Contestant) -> Result<Figures> {
     let (topic, hosts) = (cluster.topic(1)?, tempfile::NamedTempFile::new()?);
     let proxy_at = |host, port| {
         let address = (Ipv4Addr::new(127, 0, 0, host), port).into();
-        Proxy::start_at(address, BROKER_NAME, &cluster.bootstrap, Link::default())
+        let listen = ListenOptions { address, host: BROKER_NAME, ..ListenOptions::default() };
+        Proxy::start(&cluster.bootstrap, Link::default(), listen)
     };
     // The JVM also looks up the name of this machine.
     let others = std::fs::read_to_string("/etc/hosts")?;
     let point_to =
-        |proxy: &Proxy| std::fs::write(&hosts, format!("{} {BROKER_NAME}\n{others}", proxy.address.ip()));
+        |proxy: &Proxy| std::fs::write(&hosts, format!("{} {BROKER_NAME}\n{others}", proxy.address().ip()));
     let old = proxy_at(2, 0)?;
-    let new = proxy_at(3, old.address.port())?;
+    let new = proxy_at(3, old.address().port())?;
     point_to(&old)?;
     let workload = workload(150, 1).producer(&["--rate", "10"]).behind(&old);
     let program = workload.program(Task::Produce, &topic, one).with_hosts(hosts.path());
@@ -281,7 +293,7 @@ fn change_address(cluster: &Cluster, one: &Contestant) -> Result<Figures> {
         }
         thread::sleep(Duration::from_millis(100));
     }
-    let _silence = PortDown::new(old.address)?;
+    let _silence = PortDown::new(old.address())?;
     thread::sleep(NAME_CHANGE_DELAY);
     point_to(&new)?;
     let changed_at = Instant::now();

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::proxy::{Link, Outage};
+use milena_interop::proxy::{Link, Outage};
+
 use super::world::Role::{Consume, Produce, Transact};
 use super::world::Step::{
     AwaitBrokerFault, AwaitResults, Close, CloseConnections, Freeze, GrowTopicTo, Kill, MovePartitions,

@@ -71,10 +71,6 @@ impl Cluster {
         self.kafka.bootstrap()
     }
 
-    pub(super) fn ports(&self) -> Vec<u16> {
-        (1..=self.kafka.brokers()).map(|id| self.kafka.port(id)).collect()
-    }
-
     fn call<T>(&self, request: impl IntoFuture<Output = milena::Result<T>>) -> Result<T> {
         Ok(self.runtime.block_on(request.into_future())?)
     }

@@ -10,7 +10,6 @@ mod cluster;
 mod history;
 mod play;
 mod programs;
-mod proxy;
 mod verdict;
 mod world;
 
@@ -21,7 +20,6 @@ use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
-use tokio::runtime::Handle;
 
 use self::client::{Contestant, Launcher, PAIRS};
 use self::cluster::{Cluster, FaultBarrier};
@@ -107,7 +105,6 @@ fn play_all(contests: &mut [Contest<'_>], jobs: usize) -> Result<()> {
                     jobs,
                     venue,
                     Surroundings { cluster: &cluster, launcher: &launcher, barrier },
-                    runtime.handle(),
                 )?;
             }
         }
@@ -121,7 +118,6 @@ fn play_round(
     jobs: usize,
     venue: Venue,
     surroundings: Surroundings<'_>,
-    runtime: &Handle,
 ) -> Result<()> {
     let runs = 2 * contests.len();
     let queue = Mutex::new(contests.into_iter());
@@ -130,7 +126,7 @@ fn play_round(
         for _ in 0..jobs {
             scope.spawn(|| {
                 while let Some(contest) = next() {
-                    contest.error = contest.play_try(surroundings, runtime).err();
+                    contest.error = contest.play_try(surroundings).err();
                     contest.error.iter().for_each(|error| eprintln!("{}: {error:#}", contest.world.name));
                 }
             });
@@ -144,10 +140,9 @@ fn play_round(
 
 impl Contest<'_> {
     /// Both clients run at the same time, so that a busy machine slows down both.
-    fn play_try(&mut self, surroundings: Surroundings<'_>, runtime: &Handle) -> Result<()> {
+    fn play_try(&mut self, surroundings: Surroundings<'_>) -> Result<()> {
         let world = self.world;
         let play = |client: Contestant| {
-            let _context = runtime.enter();
             let result = WorldRun::play(world, client, surroundings).context(client.name())?;
             let remark = result.remark.map(|remark| format!(" ({remark})")).unwrap_or_default();
             let (figures, kilobytes) = (describe(&result.figures), result.figures.kilobytes);

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use milena_interop::Program;
+use milena_interop::proxy::{ListenOptions, Proxy};
 
 use super::client::{Contestant, Launcher};
 use super::cluster::{Cluster, FaultBarrier};
 use super::history::{Figures, RunHistory};
 use super::programs::SendCommand;
-use super::proxy::Proxy;
 use super::world::{Burst, Role, Step, TopicLayout, World};
 
 /// A client has stalled if it reads no new record for this time, and a wait does not end. That is more than delivery.timeout.ms.
@@ -85,12 +85,14 @@ impl<'a> WorldRun<'a> {
         topics.extend((world.role == Role::Copy).then(|| format!("{topic}-copy")));
         topics.iter().try_for_each(|topic| cluster.create_topic(topic, world.topic))?;
         world.quota.map_or(Ok(()), |(key, value)| cluster.set_quota(&topic, key, value))?;
+        // The buffer is small in all worlds, because a link can become narrow later.
+        let listen = ListenOptions { has_small_buffer: true, ..ListenOptions::default() };
         let run = Self {
             world,
             client,
             surroundings,
             topic,
-            proxy: Proxy::start(&cluster.ports(), world.link)?,
+            proxy: Proxy::start(&cluster.bootstrap(), world.link, listen)?,
             processes: BTreeMap::new(),
             history: RunHistory::default(),
             sent_records: 0,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::proxy::Link;
+use milena_interop::proxy::Link;
 
 #[derive(Clone)]
 pub(super) struct World {
