@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::protobuf::{Fields, Writer};
+use prost::Message;
+
 use crate::snapshot::{Metric, MetricKind, MetricLabels, Metrics};
 
 /// The start of the names that Kafka's clients push.
@@ -11,31 +12,8 @@ pub(crate) const NAME_PREFIX: &str = "org.apache.kafka.";
 pub(crate) const PUSHED_GROUP: &str = "telemetry";
 
 /// The values of `AggregationTemporality`.
-const DELTA: u64 = 1;
-const CUMULATIVE: u64 = 2;
-
-// The numbers of the fields in OpenTelemetry's metrics.proto, each after the name of its message.
-const DATA_RESOURCE_METRICS: u64 = 1;
-const RESOURCE_METRICS_RESOURCE: u64 = 1;
-const RESOURCE_METRICS_SCOPES: u64 = 2;
-const RESOURCE_ATTRIBUTES: u64 = 1;
-const SCOPE_METRICS: u64 = 2;
-const METRIC_NAME: u64 = 1;
-const METRIC_GAUGE: u64 = 5;
-const METRIC_SUM: u64 = 7;
-/// `Gauge` has only this field of `Sum`.
-const SUM_POINTS: u64 = 1;
-const SUM_TEMPORALITY: u64 = 2;
-const SUM_IS_MONOTONIC: u64 = 3;
-const POINT_START_TIME: u64 = 2;
-const POINT_TIME: u64 = 3;
-const POINT_AS_DOUBLE: u64 = 4;
-const POINT_AS_INT: u64 = 6;
-const POINT_ATTRIBUTES: u64 = 7;
-const ATTRIBUTE_KEY: u64 = 1;
-const ATTRIBUTE_VALUE: u64 = 2;
-const VALUE_STRING: u64 = 1;
-const VALUE_INT: u64 = 3;
+const DELTA: i32 = 1;
+const CUMULATIVE: i32 = 2;
 
 /// Each data point repeats the name and the labels, so a small payload could otherwise decode to gigabytes.
 const DECODED_BYTES_MAX: usize = 16 << 20;
@@ -72,41 +50,28 @@ pub fn is_requested(name: &str, requested: &[String]) -> bool {
 
 /// Encodes the metrics of a client. The label `client_id` is left out, because the request has it.
 pub fn encode(metrics: &Metrics, header: &PayloadHeader) -> Vec<u8> {
-    let mut points_by_name: BTreeMap<(String, bool), Writer> = BTreeMap::new();
+    let mut by_name: BTreeMap<String, OtlpMetric> = BTreeMap::new();
     for metric in metrics {
-        let is_sum = metric.kind != MetricKind::Gauge;
-        let mut point = Writer::default();
-        if is_sum {
-            point.fixed64(POINT_START_TIME, header.start_time);
-        }
-        point.fixed64(POINT_TIME, header.time).fixed64(POINT_AS_DOUBLE, metric.value.to_bits());
-        write_attributes(&mut point, POINT_ATTRIBUTES, &metric.labels);
-        points_by_name.entry((telemetry_name(metric), is_sum)).or_default().message(SUM_POINTS, &point);
+        let encoded = by_name.entry(telemetry_name(metric)).or_default();
+        let (points, start_time) = if metric.kind == MetricKind::Gauge {
+            (encoded.gauge.get_or_insert_default(), 0)
+        } else {
+            let temporality = if header.is_delta { DELTA } else { CUMULATIVE };
+            let sum = DataPoints { points: Vec::new(), temporality, is_monotonic: true };
+            (encoded.sum.get_or_insert(sum), header.start_time)
+        };
+        points.points.push(NumberDataPoint {
+            start_time,
+            time: header.time,
+            as_double: Some(metric.value),
+            as_int: None,
+            attributes: to_attributes(&metric.labels),
+        });
     }
-    let mut scope = Writer::default();
-    for ((name, is_sum), mut points) in points_by_name {
-        if is_sum {
-            points.varint(SUM_TEMPORALITY, if header.is_delta { DELTA } else { CUMULATIVE });
-            points.varint(SUM_IS_MONOTONIC, 1);
-        }
-        let kind = if is_sum { METRIC_SUM } else { METRIC_GAUGE };
-        scope.message(SCOPE_METRICS, Writer::default().text(METRIC_NAME, &name).message(kind, &points));
-    }
-    let [mut resource, mut of_resource, mut data] = <[Writer; 3]>::default();
-    write_attributes(&mut resource, RESOURCE_ATTRIBUTES, &header.resource);
-    of_resource.message(RESOURCE_METRICS_RESOURCE, &resource).message(RESOURCE_METRICS_SCOPES, &scope);
-    data.message(DATA_RESOURCE_METRICS, &of_resource);
-    data.into_bytes()
-}
-
-fn write_attributes(writer: &mut Writer, number: u64, labels: &MetricLabels) {
-    for (key, text) in labels.iter().filter(|(name, _)| *name != "client_id") {
-        let mut attribute = Writer::default();
-        attribute
-            .text(ATTRIBUTE_KEY, key)
-            .message(ATTRIBUTE_VALUE, Writer::default().text(VALUE_STRING, text));
-        writer.message(number, &attribute);
-    }
+    let metrics = by_name.into_iter().map(|(name, metric)| OtlpMetric { name, ..metric }).collect();
+    let resource = Some(OtlpResource { attributes: to_attributes(&header.resource) });
+    let scopes = vec![ScopeMetrics { metrics }];
+    MetricsData { resources: vec![ResourceMetrics { resource, scopes }] }.encode_to_vec()
 }
 
 /// Decodes the gauges and sums of a payload. Each gets its attributes, those of its resource, and `labels`.
@@ -116,81 +81,145 @@ fn write_attributes(writer: &mut Writer, number: u64, labels: &MetricLabels) {
 /// # Errors
 /// The payload is malformed, or its metrics would take too much memory.
 pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadError> {
-    let mut decoder = PayloadDecoder::default();
-    decoder.add_payload(payload, labels).map_err(PayloadError)?;
-    Ok(decoder.metrics)
-}
-
-/// The metrics that were decoded so far.
-#[derive(Default)]
-struct PayloadDecoder {
-    metrics: Metrics,
-    series: BTreeSet<(String, MetricLabels)>,
-    bytes: usize,
-}
-
-impl PayloadDecoder {
-    fn add_payload(&mut self, payload: &[u8], labels: &MetricLabels) -> Result<(), String> {
-        for of_resource in Fields::parse(payload)?.messages(DATA_RESOURCE_METRICS) {
-            let of_resource = of_resource?;
-            let resource = of_resource.message(RESOURCE_METRICS_RESOURCE)?.unwrap_or_default();
-            let labels = add_attributes(labels, resource, RESOURCE_ATTRIBUTES)?;
-            for scope in of_resource.messages(RESOURCE_METRICS_SCOPES) {
-                for metric in scope?.messages(SCOPE_METRICS) {
-                    self.add_metric(metric?, &labels)?;
+    let data = MetricsData::decode(payload).map_err(|error| PayloadError(error.to_string()))?;
+    let (mut metrics, mut series, mut bytes) = (Metrics::default(), BTreeSet::new(), 0);
+    for ResourceMetrics { resource, scopes } in data.resources {
+        let of_resource = add_attributes(labels, &resource.unwrap_or_default().attributes);
+        for OtlpMetric { name, gauge, sum } in scopes.into_iter().flat_map(|scope| scope.metrics) {
+            let Some(DataPoints { points, temporality, is_monotonic }) =
+                gauge.or(sum).filter(|_| name.len() <= NAME_BYTES_MAX)
+            else {
+                continue;
+            };
+            for point in points {
+                let Some(value) = point.as_double.or(point.as_int.map(|value| value as f64)) else {
+                    continue;
+                };
+                let metric = Metric {
+                    group: PUSHED_GROUP,
+                    name: name.clone().into(),
+                    help: "Pushed by a client (KIP-714).",
+                    kind: if is_monotonic && temporality != DELTA {
+                        MetricKind::Counter
+                    } else {
+                        MetricKind::Gauge
+                    },
+                    labels: add_attributes(&of_resource, &point.attributes),
+                    value,
+                };
+                bytes += metric.estimated_size();
+                if bytes > DECODED_BYTES_MAX {
+                    return Err(PayloadError(format!(
+                        "its metrics take more than {DECODED_BYTES_MAX} bytes"
+                    )));
+                }
+                if series.insert((metric.prometheus_name(), metric.labels.clone())) {
+                    metrics.push(metric);
                 }
             }
         }
-        Ok(())
     }
+    Ok(metrics)
+}
 
-    fn add_metric(&mut self, metric: Fields<'_>, labels: &MetricLabels) -> Result<(), String> {
-        let name = metric.text(METRIC_NAME)?.unwrap_or_default();
-        let sum = metric.message(METRIC_GAUGE)?.or(metric.message(METRIC_SUM)?);
-        let Some(sum) = sum.filter(|_| name.len() <= NAME_BYTES_MAX) else { return Ok(()) };
-        let is_monotonic = sum.number(SUM_IS_MONOTONIC).is_some_and(|flag| flag != 0);
-        let is_counter = is_monotonic && sum.number(SUM_TEMPORALITY) != Some(DELTA);
-        for point in sum.messages(SUM_POINTS) {
-            let point = point?;
-            let as_int = point.number(POINT_AS_INT).map(|value| value.cast_signed() as f64);
-            let Some(value) = point.number(POINT_AS_DOUBLE).map(f64::from_bits).or(as_int) else { continue };
-            let metric = Metric {
-                group: PUSHED_GROUP,
-                name: name.to_owned().into(),
-                help: "Pushed by a client (KIP-714).",
-                kind: if is_counter { MetricKind::Counter } else { MetricKind::Gauge },
-                labels: add_attributes(labels, point, POINT_ATTRIBUTES)?,
-                value,
-            };
-            self.bytes += metric.estimated_size();
-            if self.bytes > DECODED_BYTES_MAX {
-                return Err(format!("its metrics take more than {DECODED_BYTES_MAX} bytes"));
-            }
-            if self.series.insert((metric.prometheus_name(), metric.labels.clone())) {
-                self.metrics.push(metric);
-            }
-        }
-        Ok(())
-    }
+fn to_attributes(labels: &MetricLabels) -> Vec<KeyValue> {
+    let attribute = |(key, value): (&str, &str)| KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue { string: Some(value.to_owned()), int: None }),
+    };
+    labels.iter().filter(|(name, _)| *name != "client_id").map(attribute).collect()
 }
 
 /// An attribute does not replace a label, so that a client cannot pass for another one.
-fn add_attributes(labels: &MetricLabels, fields: Fields<'_>, number: u64) -> Result<MetricLabels, String> {
-    let mut labels = labels.clone();
-    for attribute in fields.messages(number).take(ATTRIBUTES_MAX) {
-        let attribute = attribute?;
-        let key = attribute.text(ATTRIBUTE_KEY)?.unwrap_or_default();
-        let value = attribute.message(ATTRIBUTE_VALUE)?.unwrap_or_default();
-        let extended = match (value.text(VALUE_STRING)?, value.number(VALUE_INT)) {
-            (Some(text), _) => labels.with(key, text),
-            (None, Some(number)) => labels.with(key, number.cast_signed()),
-            (None, None) => continue,
+fn add_attributes(labels: &MetricLabels, attributes: &[KeyValue]) -> MetricLabels {
+    attributes.iter().take(ATTRIBUTES_MAX).fold(labels.clone(), |labels, KeyValue { key, value }| {
+        let extended = match value {
+            Some(AnyValue { string: Some(text), .. }) => labels.with(key, text),
+            Some(AnyValue { int: Some(number), .. }) => labels.with(key, number),
+            _ => return labels,
         };
-        if extended.iter().count() > labels.iter().count() {
-            labels = extended;
-        }
-    }
-    Ok(labels)
+        if extended.iter().count() > labels.iter().count() { extended } else { labels }
+    })
+}
+
+// The messages of OpenTelemetry's metrics.proto, with only the fields that Kafka's clients use. prost skips all others. The crate
+// `opentelemetry-proto` has the complete messages, but it would add OpenTelemetry's whole SDK to every client.
+
+#[derive(Message)]
+struct MetricsData {
+    #[prost(message, repeated, tag = "1")]
+    resources: Vec<ResourceMetrics>,
+}
+
+#[derive(Message)]
+struct ResourceMetrics {
+    #[prost(message, optional, tag = "1")]
+    resource: Option<OtlpResource>,
+    #[prost(message, repeated, tag = "2")]
+    scopes: Vec<ScopeMetrics>,
+}
+
+#[derive(Message)]
+struct OtlpResource {
+    #[prost(message, repeated, tag = "1")]
+    attributes: Vec<KeyValue>,
+}
+
+#[derive(Message)]
+struct ScopeMetrics {
+    #[prost(message, repeated, tag = "2")]
+    metrics: Vec<OtlpMetric>,
+}
+
+#[derive(Message)]
+struct OtlpMetric {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(message, optional, tag = "5")]
+    gauge: Option<DataPoints>,
+    #[prost(message, optional, tag = "7")]
+    sum: Option<DataPoints>,
+}
+
+/// OTLP's `Sum`. Its `Gauge` has only the first field.
+#[derive(Message)]
+struct DataPoints {
+    #[prost(message, repeated, tag = "1")]
+    points: Vec<NumberDataPoint>,
+    #[prost(int32, tag = "2")]
+    temporality: i32,
+    #[prost(bool, tag = "3")]
+    is_monotonic: bool,
+}
+
+#[derive(Message)]
+struct NumberDataPoint {
+    #[prost(fixed64, tag = "2")]
+    start_time: u64,
+    #[prost(fixed64, tag = "3")]
+    time: u64,
+    #[prost(double, optional, tag = "4")]
+    as_double: Option<f64>,
+    #[prost(sfixed64, optional, tag = "6")]
+    as_int: Option<i64>,
+    #[prost(message, repeated, tag = "7")]
+    attributes: Vec<KeyValue>,
+}
+
+#[derive(Message)]
+struct KeyValue {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(message, optional, tag = "2")]
+    value: Option<AnyValue>,
+}
+
+#[derive(Message)]
+struct AnyValue {
+    #[prost(string, optional, tag = "1")]
+    string: Option<String>,
+    #[prost(int64, optional, tag = "3")]
+    int: Option<i64>,
 }
 
 #[cfg(test)]
@@ -238,16 +267,10 @@ mod tests {
 
     #[test]
     fn attributes_neither_replace_labels_nor_break_the_page() {
-        let mut attributes = Writer::default();
-        for key in ["Client.Id", "node.id", "__name__", "", "7"] {
-            let mut attribute = Writer::default();
-            attribute
-                .text(ATTRIBUTE_KEY, key)
-                .message(ATTRIBUTE_VALUE, Writer::default().varint(VALUE_INT, 1));
-            attributes.message(POINT_ATTRIBUTES, &attribute);
-        }
-        let (bytes, labels) = (attributes.into_bytes(), MetricLabels::default().with("client_id", "c"));
-        let labels = add_attributes(&labels, Fields::parse(&bytes).unwrap(), POINT_ATTRIBUTES).unwrap();
+        let attribute =
+            |key: &str| KeyValue { key: key.into(), value: Some(AnyValue { string: None, int: Some(1) }) };
+        let labels = MetricLabels::default().with("client_id", "c");
+        let labels = add_attributes(&labels, &["Client.Id", "node.id", "__name__", "", "7"].map(attribute));
         assert_eq!(
             labels.iter().collect::<Vec<_>>(),
             [("client_id", "c"), ("name__", "1"), ("node_id", "1")]
