@@ -1,6 +1,6 @@
 //! The calls for ACLs.
 
-use milena_core::admin::{RetryPolicy, Target, Versioned, sorted_by};
+use milena_core::admin::{RetryPolicy, Target, Versioned};
 use milena_protocol::messages::{
     AclCreation, AclDescription, CreateAclsRequest, DeleteAclsFilter, DeleteAclsMatchingAcl,
     DeleteAclsRequest, DescribeAclsRequest,
@@ -63,7 +63,8 @@ impl Admin {
                 let pattern = pattern(resource.resource_type, resource.resource_name, resource.pattern_type);
                 acls.extend(resource.acls.into_iter().map(|acl| binding(pattern.clone(), acl)));
             }
-            Ok(sorted_by(acls, |acl| acl))
+            acls.sort_unstable();
+            Ok(acls)
         })
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, map_of, sorted_by};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_core::cluster::NodeId;
 use milena_protocol::messages::{
     ApiVersionsRequest, DescribeClusterRequest, FeatureUpdateKey, UnregisterBrokerRequest,
@@ -81,7 +81,7 @@ impl Admin {
                 }
                 described => described?,
             };
-            cluster.brokers = sorted_by(cluster.brokers, |broker| &broker.id);
+            cluster.brokers.sort_by_key(|broker| broker.id);
             Ok(cluster)
         })
     }
@@ -109,10 +109,10 @@ impl Admin {
             let (supported, finalized) =
                 (response.supported_features.into_iter(), response.finalized_features.into_iter());
             Ok(FeatureMetadata {
-                supported: map_of(
-                    supported.map(|feature| (feature.name, feature.min_version..=feature.max_version)),
-                ),
-                finalized: map_of(finalized.map(|feature| (feature.name, feature.max_version_level))),
+                supported: supported
+                    .map(|feature| (feature.name, feature.min_version..=feature.max_version))
+                    .collect(),
+                finalized: finalized.map(|feature| (feature.name, feature.max_version_level)).collect(),
                 finalized_epoch: known(response.finalized_features_epoch),
             })
         })
@@ -145,10 +145,12 @@ impl Admin {
                 ItemError::check(response.error_code, response.error_message)?;
                 // Version 2 has no results for single features.
                 let implied = names.iter().filter(|_| response.results.is_empty());
-                let mut results: Vec<_> = implied.map(|name| (name.clone(), Ok(()))).collect();
-                let listed = response.results.into_iter();
+                let mut results: BTreeMap<_, _> = implied.map(|name| (name.clone(), Ok(()))).collect();
                 results.extend(
-                    listed.map(|one| (one.feature, ItemError::check(one.error_code, one.error_message))),
+                    response
+                        .results
+                        .into_iter()
+                        .map(|one| (one.feature, ItemError::check(one.error_code, one.error_message))),
                 );
                 Ok(results)
             },

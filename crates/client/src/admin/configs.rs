@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, sorted_by};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_core::cluster::NodeId;
 use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::{
@@ -263,9 +263,10 @@ impl Admin {
                 }
             },
             |_, response| {
-                let results = response.results.into_iter().filter_map(|result| {
+                let results = response.results.into_iter().filter_map(|mut result| {
+                    result.configs.sort_by(|a, b| a.name.cmp(&b.name));
                     let entries = ItemError::check(result.error_code, result.error_message)
-                        .map(|()| sorted_by(result.configs.into_iter().map(entry), |entry| &entry.name));
+                        .map(|()| result.configs.into_iter().map(entry).collect());
                     Some((ConfigResource::from_wire(result.resource_type, result.resource_name)?, entries))
                 });
                 Ok(results)
@@ -334,8 +335,10 @@ async fn list(call: &Call, resource_types: Vec<i8>) -> Result<Vec<ConfigResource
     let response = call.ask_any(ListConfigResourcesRequest { resource_types }).await?;
     Error::check_response(response.error_code, None)?;
     let listed = response.config_resources.into_iter();
-    let resources = listed.filter_map(|one| ConfigResource::from_wire(one.resource_type, one.resource_name));
-    Ok(sorted_by(resources, |resource| resource))
+    let mut resources: Vec<_> =
+        listed.filter_map(|one| ConfigResource::from_wire(one.resource_type, one.resource_name)).collect();
+    resources.sort();
+    Ok(resources)
 }
 
 fn entry(config: DescribeConfigsResourceResult) -> ConfigEntry {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::map_of;
 use milena_core::cluster::TopicPartition;
 use milena_protocol::ErrorCode;
 
@@ -79,11 +78,12 @@ fn combine<O>(
     convert: fn(O) -> PartitionProgress,
 ) -> BTreeMap<String, Result<GroupProgress>> {
     let offsets =
-        offsets.map(|offsets| map_of(offsets.into_iter().map(|(at, offset)| (at, convert(offset)))));
+        offsets.map(|offsets| offsets.into_iter().map(|(at, offset)| (at, convert(offset))).collect());
     let both = described.into_iter().zip(offsets);
-    map_of(both.map(|((id, described), (_, offsets))| {
+    both.map(|((id, described), (_, offsets))| {
         (id, described.map(|description| GroupProgress { description, offsets }))
-    }))
+    })
+    .collect()
 }
 
 fn not_found(groups: &BTreeMap<String, Result<GroupProgress>>) -> Vec<String> {

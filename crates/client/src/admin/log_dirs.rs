@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, map_of, only_item};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, only_item};
 use milena_core::cluster::{NodeId, TopicPartition};
 use milena_core::requests::{by_topic, of_topic};
 use milena_protocol::ErrorCode;
@@ -110,7 +110,7 @@ impl Admin {
                     let logs = dirs.iter().filter_map(|dir| {
                         Some((dir.path.clone(), dir.replicas.get(&replica.partition)?.clone()))
                     });
-                    (replica.clone(), Ok(map_of(logs)))
+                    (replica.clone(), Ok(logs.collect()))
                 });
                 Ok(Vec::from_iter(results))
             },
@@ -174,7 +174,7 @@ fn log_dirs(response: DescribeLogDirsResponse) -> Result<Vec<LogDirDescription>,
             total_bytes: known(dir.total_bytes),
             usable_bytes: known(dir.usable_bytes),
             is_cordoned: dir.is_cordoned,
-            replicas: map_of(replicas),
+            replicas: replicas.collect(),
         }
     });
     Ok(dirs.collect())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target, map_of};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_protocol::messages::alter_client_quotas_request::{EntityData, EntryData};
 use milena_protocol::messages::{
     AlterClientQuotasRequest, ComponentData, DescribeClientQuotasRequest, OpData,
@@ -127,9 +127,9 @@ impl Admin {
             let entries = response.entries.into_iter().flatten().map(|entry| {
                 let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
                 let values = entry.values.into_iter().map(|quota| (quota.key, quota.value));
-                (QuotaEntity(map_of(parts)), map_of(values))
+                (QuotaEntity(parts.collect()), values.collect())
             });
-            Ok(map_of(entries))
+            Ok(entries.collect())
         })
     }
 
@@ -159,7 +159,7 @@ impl Admin {
             |_, response| {
                 let results = response.entries.into_iter().map(|entry| {
                     let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
-                    (QuotaEntity(map_of(parts)), ItemError::check(entry.error_code, entry.error_message))
+                    (QuotaEntity(parts.collect()), ItemError::check(entry.error_code, entry.error_message))
                 });
                 Ok(results)
             },

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::{ItemCall, ItemError, ItemResults, ItemRoute, Subject, Target, map_of};
+use milena_core::admin::{ItemCall, ItemError, ItemResults, ItemRoute, Subject, Target};
 use milena_core::cluster::{NodeId, TopicPartition};
 use milena_core::requests::{by_topic, of_topic};
 use milena_protocol::ErrorCode;
@@ -135,7 +135,7 @@ impl Admin {
                     (one.partition_index, reassignment)
                 })
             });
-            Ok(map_of(moving))
+            Ok(moving.collect())
         })
     }
 }

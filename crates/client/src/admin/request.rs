@@ -1,13 +1,12 @@
 //! [`AdminRequest`]: a call that is sent when it is awaited, its options, and its results.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
-use milena_core::admin::{
-    CallOptions, ItemCall, RetryPolicy, Target, Versioned, in_order, metadata_request, sorted_by,
-};
+use milena_core::admin::{CallOptions, ItemCall, RetryPolicy, Target, Versioned, in_order, metadata_request};
 use milena_core::cluster::NodeId;
 use milena_core::consumer::IsolationLevel;
 use milena_core::time::Instant;
@@ -91,9 +90,7 @@ impl Call {
     /// Returns the ids of the live brokers, sorted.
     pub(super) async fn brokers(&self) -> Result<Vec<NodeId>> {
         let metadata = self.metadata(Some(Vec::new())).await?;
-        let mut ids = sorted_by(metadata.brokers.iter().map(|broker| broker.node_id), |id| id);
-        ids.dedup();
-        Ok(ids)
+        Ok(BTreeSet::from_iter(metadata.brokers.iter().map(|broker| broker.node_id)).into_iter().collect())
     }
 
     /// Starts a call immediately, and returns the future of its results. Its items may belong to different brokers.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milena_core::admin::{ItemCall, ItemError, ItemRoute, map_of};
+use milena_core::admin::{ItemCall, ItemError, ItemRoute};
 use milena_protocol::messages::StreamsGroupDescribeRequest;
 use milena_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, TaskIds, TopicInfo,
@@ -127,7 +127,7 @@ fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemE
 
 fn tasks(assignment: Assignment) -> StreamsAssignment {
     let by_id =
-        |tasks: Vec<TaskIds>| map_of(tasks.into_iter().map(|ids| (ids.subtopology_id, ids.partitions)));
+        |tasks: Vec<TaskIds>| tasks.into_iter().map(|ids| (ids.subtopology_id, ids.partitions)).collect();
     StreamsAssignment {
         active: by_id(assignment.active_tasks),
         standby: by_id(assignment.standby_tasks),

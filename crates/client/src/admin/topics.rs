@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milena_core::admin::{
-    ItemCall, ItemError, ItemRoute, Subject, Target, Versioned, check_unique, map_of, only_item, sorted_by,
+    ItemCall, ItemError, ItemRoute, Subject, Target, Versioned, check_unique, only_item,
 };
 use milena_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use milena_protocol::messages::{
@@ -162,7 +162,8 @@ impl From<MetadataResponseTopic> for TopicDescription {
             offline_replicas: partition.offline_replicas,
             eligible_leader_replicas: Vec::new(),
         });
-        let partitions = sorted_by(partitions, |partition| &partition.partition);
+        let mut partitions: Vec<_> = partitions.collect();
+        partitions.sort_by_key(|partition| partition.partition);
         Self {
             name: topic.name.unwrap_or_default(),
             id: topic.topic_id,
@@ -301,8 +302,10 @@ impl Admin {
     /// Returns all topics of the cluster, by name.
     pub fn list_topics(&self) -> AdminRequest<Vec<TopicDescription>> {
         AdminRequest::new(self, async move |call: Call| {
-            let topics = call.metadata(None).await?.topics.into_iter().map(TopicDescription::from);
-            Ok(sorted_by(topics, |topic| &topic.name))
+            let mut topics: Vec<_> =
+                call.metadata(None).await?.topics.into_iter().map(TopicDescription::from).collect();
+            topics.sort_by(|a, b| a.name.cmp(&b.name));
+            Ok(topics)
         })
     }
 
@@ -373,7 +376,7 @@ fn creatable(topic: NewTopic) -> CreatableTopic {
 async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -> Result<()> {
     let brokers = call.brokers().await?;
     let created = topics.iter().filter_map(|(name, created)| Some((name.clone(), created.as_ref().ok()?.id)));
-    let ids = map_of(created);
+    let ids: BTreeMap<String, Uuid> = created.collect();
     let request = metadata_of(
         ids.keys().map(|name| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
     );
@@ -438,7 +441,7 @@ fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsRespon
             )?;
         }
         topic.partitions.extend(page.partitions.into_iter().map(described_partition));
-        topic.partitions = sorted_by(topic.partitions, |partition| &partition.partition);
+        topic.partitions.sort_by_key(|partition| partition.partition);
         topic.partitions.dedup_by_key(|partition| partition.partition);
         Ok(topic)
     });
@@ -451,5 +454,5 @@ async fn describe_with_metadata(call: &Call, names: Vec<String>) -> Result<Descr
         let checked = Error::check_topic(&name, topic.error_code, None);
         (name, checked.map(|()| TopicDescription::from(topic)))
     });
-    Ok(map_of(described))
+    Ok(described.collect())
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use milena_core::admin::{check_unique, sorted_by};
+use milena_core::admin::check_unique;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ScramCredentialDeletion,
@@ -103,7 +103,8 @@ impl Admin {
     /// Returns all users that have a SCRAM credential, by name.
     pub fn list_user_scram_credentials(&self) -> AdminRequest<Vec<(String, Vec<ScramCredentialInfo>)>> {
         AdminRequest::new(self, async move |call| {
-            let users = sorted_by(describe(&call, None).await?, |(user, _)| user);
+            let mut users = describe(&call, None).await?;
+            users.sort_by(|a, b| a.0.cmp(&b.0));
             users.into_iter().map(|(user, credentials)| Ok((user, credentials?))).collect()
         })
     }

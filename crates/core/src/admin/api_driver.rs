@@ -1,6 +1,6 @@
 //! [`AdminApiDriver`]: runs an admin call whose items belong to different brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use milena_protocol::{DecodeError, ErrorCode};
 use super::item_call::{
     AdminApiHandler, AnyValue, CallOptions, CallResults, ItemCodec, ParsedItems, same_for_all,
 };
-use super::items::{ItemError, ItemId, sorted_by};
+use super::items::{ItemError, ItemId};
 use crate::client::{ClientCore, Completion, Slot, Target, UnsentRequest};
 use crate::cluster::NodeId;
 use crate::metadata::RefreshReason;
@@ -410,8 +410,8 @@ pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataReques
 ///
 /// If one target is a coordinator, all must be coordinators of that type.
 fn build_lookup(targets: &[&Target]) -> SharedRequest {
-    let mut names = sorted_by(targets.iter().copied().filter_map(name_of).map(str::to_owned), |name| name);
-    names.dedup();
+    let names: BTreeSet<_> = targets.iter().copied().filter_map(name_of).collect();
+    let names = names.into_iter().map(str::to_owned).collect();
     match targets {
         [Target::Coordinator(first), ..] => {
             SharedRequest(Arc::new(FindCoordinators(first.coordinator_type, names)))
@@ -424,7 +424,7 @@ fn build_lookup(targets: &[&Target]) -> SharedRequest {
 fn parse_lookup(targets: &[&Target], response: &Response) -> Result<ParsedItems, DecodeError> {
     let nodes = match targets {
         [Target::Coordinator(_), ..] => find_coordinators(targets, response)?,
-        _ => find_in_metadata(targets, response.decode::<MetadataRequest>()?),
+        _ => find_in_metadata(targets, &response.decode::<MetadataRequest>()?),
     };
     Ok(nodes.into_iter().map(|node| Some(node.map(|id| Box::new(FoundBroker(id)) as AnyValue))).collect())
 }
@@ -434,13 +434,14 @@ fn find_coordinators(
     response: &Response,
 ) -> Result<Vec<Result<NodeId, ItemError>>, DecodeError> {
     let all = coordinators_in(response.decode::<FindCoordinatorRequest>()?, response.version);
-    let all = sorted_by(all, |found| &found.key);
+    let by_name: BTreeMap<_, _> = all.iter().map(|found| (Some(found.key.as_str()), found)).collect();
     let find = |target| {
-        let place = match response.version {
-            FIND_WITH_KEYS.. => all.binary_search_by_key(&name_of(target), |found| Some(&found.key)).ok(),
-            _ => Some(0),
+        let found = if response.version < FIND_WITH_KEYS {
+            all.first()
+        } else {
+            by_name.get(&name_of(target)).copied()
         };
-        let found = place.and_then(|place| all.get(place)).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let found = found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         ItemError::check(found.error_code, found.error_message.clone()).map(|()| found.node_id)
     };
     Ok(targets.iter().copied().map(find).collect())
@@ -454,10 +455,12 @@ fn name_of(target: &Target) -> Option<&str> {
     }
 }
 
-fn find_in_metadata(targets: &[&Target], metadata: MetadataResponse) -> Vec<Result<NodeId, ItemError>> {
-    let mut topics = sorted_by(metadata.topics, |topic| &topic.name);
-    for topic in &mut topics {
-        topic.partitions = sorted_by(std::mem::take(&mut topic.partitions), |info| &info.partition_index);
+fn find_in_metadata(targets: &[&Target], metadata: &MetadataResponse) -> Vec<Result<NodeId, ItemError>> {
+    let mut topics = BTreeMap::new();
+    for topic in &metadata.topics {
+        let leaders: BTreeMap<_, _> =
+            topic.partitions.iter().map(|info| (info.partition_index, info.leader_id)).collect();
+        topics.insert(topic.name.as_deref().unwrap_or_default(), (topic.error_code, leaders));
     }
     let find_broker = |id, code, message: &str| {
         let exists = metadata.brokers.iter().any(|broker| broker.node_id == id);
@@ -465,11 +468,9 @@ fn find_in_metadata(targets: &[&Target], metadata: MetadataResponse) -> Vec<Resu
     };
     let find = |target: &Target| match target {
         Target::Leader { topic, partition } => {
-            let place = topics.binary_search_by_key(&Some(&**topic), |topic| topic.name.as_deref());
-            let topic = &topics[place.or(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?];
-            ItemError::check(topic.error_code, None)?;
-            let place = topic.partitions.binary_search_by_key(partition, |info| info.partition_index);
-            let leader = topic.partitions[place.or(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?].leader_id;
+            let (code, leaders) = topics.get(&**topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+            ItemError::check(*code, None)?;
+            let leader = *leaders.get(partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             if leader < 0 { Err(ErrorCode::LEADER_NOT_AVAILABLE.into()) } else { Ok(leader) }
         }
         Target::Node(id) => {

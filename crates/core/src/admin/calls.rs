@@ -10,7 +10,7 @@ use milena_protocol::messages::{
 };
 
 use super::item_call::ItemCall;
-use super::items::{ItemError, ItemRoute, map_of, only_item, sorted_by};
+use super::items::{ItemError, ItemRoute, only_item};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::requests::{
     FetchOffsets, FetchedOffsets, OffsetAndMetadata, OffsetAndTimestamp, TopicIds, by_topic, commit_request,
@@ -109,7 +109,7 @@ pub fn list_group_offsets(
     groups: Vec<String>,
 ) -> ItemCall<String, BTreeMap<TopicPartition, OffsetAndMetadata>> {
     let only_committed = |fetched: Result<FetchedOffsets, ErrorCode>| {
-        Ok(map_of(fetched?.into_iter().filter_map(|(partition, offset)| Some((partition, offset.ok()??)))))
+        Ok(fetched?.into_iter().filter_map(|(partition, offset)| Some((partition, offset.ok()??))).collect())
     };
     ItemCall::new(
         ItemRoute::group_coordinators(),
@@ -134,7 +134,7 @@ pub fn list_group_offsets(
 
 /// Commits at most [`WRITTEN_PARTITIONS_MAX`] offsets for a group, without being its member.
 pub fn alter_group_offsets(group: &str, offsets: &[(TopicPartition, OffsetAndMetadata)]) -> OffsetWrite {
-    let offsets = map_of(offsets.iter().cloned());
+    let offsets: BTreeMap<_, _> = offsets.iter().cloned().collect();
     ItemCall::new(
         ItemRoute::group_coordinators(),
         [group.to_owned()],
@@ -161,7 +161,8 @@ pub fn alter_group_offsets(group: &str, offsets: &[(TopicPartition, OffsetAndMet
 
 /// Deletes at most [`WRITTEN_PARTITIONS_MAX`] committed offsets of a group.
 pub fn delete_group_offsets(group: &str, partitions: &[TopicPartition]) -> OffsetWrite {
-    let partitions = sorted_by(partitions.to_vec(), |partition| partition);
+    let mut partitions = partitions.to_vec();
+    partitions.sort();
     ItemCall::new(
         ItemRoute::group_coordinators(),
         [group.to_owned()],

@@ -1,7 +1,5 @@
 //! The items of an admin call: their brokers, their order, and their errors.
 
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use milena_protocol::ErrorCode;
@@ -144,31 +142,11 @@ impl<K> std::fmt::Debug for ItemRoute<K> {
     }
 }
 
-/// Returns the places `0..count` in a stable order. The code of a sort is large: with `dyn`, it exists once for all admin calls.
-fn sort_places(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<ItemId> {
-    let mut ids: Vec<_> = (0..count).map(ItemId).collect();
-    ids.sort_unstable_by(|one, other| compare(one.0, other.0).then(one.0.cmp(&other.0)));
-    ids
-}
-
-/// Returns the ids of the items in the order of their keys.
+/// Returns the ids of the items in the order of their keys. Items with the same key keep their order.
 pub(super) fn sorted_ids<K: Ord>(keys: &[K]) -> Vec<ItemId> {
-    sort_places(keys.len(), &|one, other| keys[one].cmp(&keys[other]))
-}
-
-/// Returns the values in the order of their keys. It compiles to much less code than `sort_by_key`.
-pub fn sorted_by<T, K: Ord>(values: impl IntoIterator<Item = T>, key: fn(&T) -> &K) -> Vec<T> {
-    let mut values: Vec<_> = values.into_iter().map(Some).collect();
-    let key_at = |place: usize| values[place].as_ref().map(key);
-    let ids = sort_places(values.len(), &|one, other| key_at(one).cmp(&key_at(other)));
-    ids.iter().filter_map(|id| values[id.0].take()).collect()
-}
-
-/// Like `collect`, which would add the code of a sort for each type of map.
-pub fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> BTreeMap<K, V> {
-    let mut map = BTreeMap::new();
-    map.extend(entries);
-    map
+    let mut ids: Vec<_> = (0..keys.len()).map(ItemId).collect();
+    ids.sort_by_key(|id| &keys[id.0]);
+    ids
 }
 
 /// Refuses a call that names an item twice.

@@ -21,9 +21,7 @@ pub use admin_engine::{AdminEngine, AdminHandle, PendingResponse, RetryPolicy, V
 pub use api_driver::metadata_request;
 pub use config::AdminConfig;
 pub use item_call::{CallOptions, ItemCall, PendingItems};
-pub use items::{
-    ItemError, ItemResults, ItemRoute, Subject, check_unique, in_order, map_of, only_item, sorted_by,
-};
+pub use items::{ItemError, ItemResults, ItemRoute, Subject, check_unique, in_order, only_item};
 
 pub use crate::client::Target;
 pub use crate::network::Versioned;
