@@ -228,28 +228,20 @@ impl Decoder {
 
     /// Reads an array that cannot be null: its count, then each element with `read`.
     ///
-    /// `element_min` is the minimum encoded size of an element in bytes. With it, an impossible count is rejected before any allocation.
-    /// After a small initial size, the memory grows only with the decoded elements.
-    ///
     /// # Errors
-    /// [`DecodeError`] if the array is null or its count is impossible for the remaining bytes, or an error of `read`.
+    /// See [`Decoder::nullable_array`]. Also [`DecodeError`] if the array is null.
     pub fn array<T>(
         &mut self,
         flexible: bool,
         element_min: usize,
         field: &'static str,
-        mut read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
+        read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
-        // This function is compiled once for each array of the protocol, so it leaves all checks to `array_head`.
-        let (count, capacity) = self.array_head(flexible, element_min, size_of::<T>(), field)?;
-        let mut values = Vec::with_capacity(capacity);
-        for _ in 0..count {
-            values.push(read(self)?);
-        }
-        Ok(values)
+        self.nullable_array(flexible, element_min, field, read)?.ok_or(DecodeError::UnexpectedNull { field })
     }
 
-    /// Reads null, or an array like [`Decoder::array`].
+    /// Reads an array or null. `element_min` is the minimum encoded size of an element in bytes. With it, an impossible count is rejected
+    /// before any allocation. After a small initial size, the memory grows only with the decoded elements.
     ///
     /// # Errors
     /// [`DecodeError`] if the count is impossible for the remaining bytes, or an error of `read`.
@@ -258,32 +250,20 @@ impl Decoder {
         flexible: bool,
         element_min: usize,
         field: &'static str,
-        read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
+        mut read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Option<Vec<T>>, DecodeError> {
-        let start = self.position;
-        if self.length(flexible, field)?.is_none() {
-            return Ok(None);
-        }
-        self.position = start;
-        self.array(flexible, element_min, field, read).map(Some)
-    }
-
-    /// Reads and checks the count of an array. Returns it with the number of elements to reserve.
-    fn array_head(
-        &mut self,
-        flexible: bool,
-        element_min: usize,
-        element_memory: usize,
-        field: &'static str,
-    ) -> Result<(usize, usize), DecodeError> {
-        let count = self.length(flexible, field)?.ok_or(DecodeError::UnexpectedNull { field })?;
+        let Some(count) = self.length(flexible, field)? else { return Ok(None) };
         let remaining = self.remaining();
         if count > remaining / element_min.max(1) {
             return Err(DecodeError::TooManyElements { field, count, remaining });
         }
         self.count_elements(count, field)?;
-        let reserved = remaining.min(ARRAY_RESERVE_MAX) / element_memory.max(1);
-        Ok((count, count.min(reserved.max(1))))
+        let start = remaining.min(ARRAY_RESERVE_MAX) / size_of::<T>().max(1);
+        let mut values = Vec::with_capacity(count.min(start.max(1)));
+        for _ in 0..count {
+            values.push(read(self)?);
+        }
+        Ok(Some(values))
     }
 
     /// Reads the tagged fields at the end of a struct (KIP-482). Calls `read` for each field with its tag and a decoder that ends with the

@@ -201,13 +201,7 @@ impl Encoder {
         mut write: impl FnMut(&mut Self, &T) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         self.length(values.len(), flexible, field)?;
-        // An iterator would add five functions to a debug build for each array of the protocol.
-        let mut unwritten = values;
-        while let [value, rest @ ..] = unwritten {
-            write(self, value)?;
-            unwritten = rest;
-        }
-        Ok(())
+        values.iter().try_for_each(|value| write(self, value))
     }
 
     /// Writes an array or null.
