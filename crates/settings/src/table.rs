@@ -184,12 +184,10 @@ macro_rules! settings {
         @impl $config:ident [$($part:ident: $part_type:ty,)*] $defaults:tt
         $($(#[doc = $doc:literal])* $name:literal $($field:ident).+, $form:expr $(, $option:ident $(($argument:literal))?)*;)*
     ) => {
-        // Clients never call the functions with `inline`, and so these are not compiled for them.
         #[doc(hidden)]
         impl $crate::Settings for $config {
             const ROWS: &[$crate::Row] = &[$($crate::Row::new($name, concat!($($doc, "\n"),*)) $(.$option($($argument)?))*),*];
 
-            #[inline]
             fn rows() -> Vec<&'static $crate::Row> {
                 [Vec::from_iter(Self::ROWS), $(<$part_type as $crate::Settings>::rows()),*].concat()
             }
@@ -205,7 +203,6 @@ macro_rules! settings {
                 }
             }
 
-            #[inline]
             fn value(&self, name: &str) -> Option<$crate::Value> {
                 match name {
                     $($name => Some($crate::describe(&self.$($field).+, &$form)),)*
