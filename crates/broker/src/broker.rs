@@ -143,7 +143,7 @@ impl Broker {
         }
     }
 
-    /// The future is large. In a box, it is compiled once, and not again in each crate that starts a broker.
+    /// The future is large. Without the box, the future of each test that starts a cluster would have over 20 kB.
     fn start_on(
         config: BrokerConfig,
         data_dir: DataDir,

@@ -1,6 +1,4 @@
 //! [`ApiRow`]: how the broker serves one API.
-//!
-//! The code of [`row!`] exists once for each API. To keep the build fast, it leaves all that it can to functions that are not generic.
 
 use std::future::ready;
 use std::ops::RangeInclusive;

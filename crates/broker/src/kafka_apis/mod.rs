@@ -471,12 +471,7 @@ impl RequestContext {
 
 /// Maps each part of a request to a part of the response.
 fn each<T, U>(asked: &[T], respond: impl Fn(&T) -> U) -> Vec<U> {
-    // There are a hundred callers, and a loop compiles to much less code than `collect`.
-    let mut parts = Vec::with_capacity(asked.len());
-    for part in asked {
-        parts.push(respond(part));
-    }
-    parts
+    asked.iter().map(respond).collect()
 }
 
 /// Removes duplicates from the parts of a request. Otherwise a short request that repeats a name could get a response a thousand times its

@@ -257,9 +257,8 @@ fn spawn_connection(
     let gate = shared.gate.clone();
     shared.quotas.clone().add(session.address, |place| {
         place.set_logging_in(pending_login.is_some());
-        connections.spawn(
-            gate.guard(Box::pin(async move { serve(&shared, stream, session, place, pending_login).await })),
-        )
+        connections
+            .spawn(gate.guard(async move { serve(&shared, stream, session, place, pending_login).await }))
     });
 }
 

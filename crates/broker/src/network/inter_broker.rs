@@ -8,10 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use milena_protocol::{
-    ApiKey, Decoder, EncodeError, Frame, FrameReader, Message, Request, decode_response_header,
-    encode_request,
-};
+use milena_protocol::{Decoder, FrameReader, Message, Request, decode_response_header, encode_request};
 use milena_security::SecretBytes;
 use milena_security::hash::random_text;
 use milena_security::sasl::Mechanism;
@@ -55,23 +52,23 @@ impl InterBrokerConnection {
 
     /// Sends a request and waits for its response. After an error, the connection cannot be used any more.
     pub(crate) async fn call<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
-        let encode = |id| encode_request(request, version, id, Some(BROKER_CLIENT_ID));
-        decode_body(self.exchange(R::API_KEY, version, &encode).await, version)
+        self.call_as(BROKER_CLIENT_ID, version, request).await
     }
 
-    /// Returns the body of the response.
-    async fn exchange(
+    /// Like [`call`](Self::call), with another client id.
+    pub(crate) async fn call_as<R: Request>(
         &mut self,
-        api: ApiKey,
+        client_id: &str,
         version: i16,
-        encode: EncodeRequest<'_>,
-    ) -> io::Result<Decoder> {
+        request: &R,
+    ) -> io::Result<R::Response> {
         if self.large_response_at.take_if(|at| at.elapsed() >= LARGE_BUFFER_KEPT_FOR).is_some() {
             self.received = BytesMut::from(&self.received[..]);
         }
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
-        let frame = encode(id).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+        let frame = encode_request(request, version, id, Some(client_id))
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
         for chunk in frame.chunks() {
             self.stream.write_all(chunk).await?;
         }
@@ -89,19 +86,12 @@ impl InterBrokerConnection {
             self.large_response_at = Some(Instant::now());
         }
         let mut decoder = Decoder::new(response);
-        let answered = decode_response_header(&mut decoder, api, version).map_err(invalid)?;
+        let answered = decode_response_header(&mut decoder, R::API_KEY, version).map_err(invalid)?;
         if answered != id {
             return Err(invalid(format!("the response has correlation id {answered}: expected {id}")));
         }
-        Ok(decoder)
+        R::Response::decode(&mut decoder, version).map_err(invalid)
     }
-}
-
-/// Encodes a request with a correlation id.
-type EncodeRequest<'a> = &'a (dyn Fn(i32) -> Result<Frame, EncodeError> + Sync);
-
-fn decode_body<M: Message>(body: io::Result<Decoder>, version: i16) -> io::Result<M> {
-    M::decode(&mut body?, version).map_err(invalid)
 }
 
 fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
@@ -245,17 +235,6 @@ impl ConnectionPool {
         version: i16,
         request: &R,
     ) -> io::Result<R::Response> {
-        let encode = |id| encode_request(request, version, id, Some(client_id));
-        decode_body(self.exchange(broker, R::API_KEY, version, &encode).await, version)
-    }
-
-    async fn exchange(
-        &self,
-        broker: &BrokerInfo,
-        api: ApiKey,
-        version: i16,
-        encode: EncodeRequest<'_>,
-    ) -> io::Result<Decoder> {
         let endpoint = broker.endpoint(&self.listener).ok_or(io::ErrorKind::AddrNotAvailable)?;
         let new = || Arc::new(PooledConnections::new(self.connections_per_broker));
         let pooled = Arc::clone(self.brokers.lock().entry(broker.id).or_insert_with(new));
@@ -267,7 +246,7 @@ impl ConnectionPool {
                 Some(connection) => connection,
                 None => self.connector.connect(broker.id, &endpoint.host, endpoint.port).await?,
             };
-            let response = connection.exchange(api, version, encode).await?;
+            let response = connection.call_as(client_id, version, request).await?;
             pooled.idle.lock().push(connection);
             io::Result::Ok(response)
         });
@@ -275,7 +254,7 @@ impl ConnectionPool {
         let response = timeout.wait_for(exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         *pooled.timeout.lock() = timeout;
         if let Err(error) = &response {
-            tracing::debug!(broker = broker.id, api = api.name(), %error, "a request to another broker failed");
+            tracing::debug!(broker = broker.id, api = R::API_KEY.name(), %error, "a request to another broker failed");
             // The other connections are probably broken too.
             pooled.idle.lock().clear();
         }
@@ -355,12 +334,14 @@ mod tests {
         const LARGE: usize = 100_000;
         let (stream, mut peer) = tokio::io::duplex(2 * LARGE);
         let mut connection = InterBrokerConnection::new(Box::new(stream));
-        let encode = |id| encode_request(&WriteTxnMarkersRequest::default(), 1, id, None);
         for (id, bytes, is_kept) in [(0, LARGE, true), (1, 10, true), (2, 10, false)] {
             peer.write_i32(i32::try_from(size_of::<i32>() + bytes).unwrap()).await.unwrap();
             peer.write_i32(id).await.unwrap();
-            peer.write_all(&vec![0; bytes]).await.unwrap();
-            connection.exchange(ApiKey::WriteTxnMarkers, 1, &encode).await.unwrap();
+            // The header has no tagged fields, and the response has no markers. The rest is padding.
+            let mut rest = vec![0, 1, 0];
+            rest.resize(bytes, 0);
+            peer.write_all(&rest).await.unwrap();
+            connection.call(1, &WriteTxnMarkersRequest::default()).await.unwrap();
             assert_eq!(connection.received.try_reclaim(LARGE / 2), is_kept, "response {id}");
             sleep(LARGE_BUFFER_KEPT_FOR * 2 / 3).await;
         }

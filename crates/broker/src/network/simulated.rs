@@ -82,7 +82,7 @@ impl SimulatedListener {
         session.mute.extend(delay);
         self.quotas.add(address, |slot| {
             let served = async move { serve(&shared, Box::new(stream), session, slot, None).await };
-            connections.spawn(self.gate.guard(Box::pin(served)))
+            connections.spawn(self.gate.guard(served))
         });
         let mut stops = self.stops.lock();
         stops.retain(|stop| !stop.is_closed());

@@ -1,6 +1,5 @@
 //! The wall clock, random ids and blocking threads. A simulation replaces all three.
 
-use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -76,15 +75,6 @@ pub(crate) fn preemption_point() {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
-    let result = run_blocking(Box::new(move || Box::new(work()))).await?;
-    let Ok(result) = result.downcast() else { unreachable!("`work` returns a `T`") };
-    Ok(*result)
-}
-
-/// Not generic, because tokio's code for a task would otherwise be compiled again for each closure.
-async fn run_blocking(
-    work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
-) -> Result<Box<dyn Any + Send>, JoinError> {
     #[cfg(feature = "simulation")]
     if let Some(delay) = super::world::current().map(|(world, broker)| world.blocking_delay(broker)) {
         if !delay.is_zero() {

@@ -10,8 +10,6 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
-use super::BoxFuture;
-
 /// Wraps all tasks of a broker. While the gate is closed, none of them is polled, as if the process was stopped with SIGSTOP: sockets stay
 /// open, and the operating system accepts connections and data. Work on blocking threads is completed.
 ///
@@ -56,13 +54,16 @@ impl TaskGate {
     }
 
     /// Spawns a task.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        self.runtime.spawn(self.guard(Box::pin(task)))
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        self.runtime.spawn(self.guard(task))
     }
 
-    /// Wraps a task that other code spawns. All tasks have this one type, so that tokio's code for a task is compiled only once.
-    pub(crate) fn guard(&self, mut task: BoxFuture<'static, ()>) -> impl Future<Output = ()> + Send + use<> {
-        let state = Arc::clone(&self.state);
+    /// Wraps a task that other code spawns.
+    pub(crate) fn guard<F: Future + Send>(&self, task: F) -> impl Future<Output = F::Output> + Send + use<F> {
+        let (state, mut task) = (Arc::clone(&self.state), Box::pin(task));
         #[cfg(feature = "simulation")]
         let broker = self.broker;
         poll_fn(move |context| {
@@ -125,7 +126,7 @@ impl TaskSet {
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(tasks) = &mut *self.tasks.lock() {
             while tasks.try_join_next().is_some() {}
-            tasks.spawn(self.gate.guard(Box::pin(task)));
+            tasks.spawn(self.gate.guard(task));
         }
     }
 

@@ -126,8 +126,16 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
     ) -> PendingResponse<T> {
-        let (operation, response) = Operation::new(key, operation);
-        self.enqueue(Some(partition), operation).await.map_or_else(PendingResponse::failed, |()| response)
+        let (responder, response) = Responder::new();
+        match self.queue(partition) {
+            Ok(queue) => {
+                let run = Box::new(move |context: &mut ShardContext<'_, S>| operation(context, responder));
+                // If the task has ended, the responder is dropped, which responds with NOT_COORDINATOR.
+                let _ended = queue.send(Operation { key, run }).await;
+            }
+            Err(error) => responder.send(Err(error)),
+        }
+        response
     }
 
     /// Like [`submit`](Self::submit), on the partition of the key's id.
@@ -136,16 +144,10 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         key: OperationKey,
         operation: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
     ) -> PendingResponse<T> {
-        let partition = key.id().and_then(|id| self.partition_for(id));
-        let (operation, response) = Operation::new(key, operation);
-        self.enqueue(partition, operation).await.map_or_else(PendingResponse::failed, |()| response)
-    }
-
-    async fn enqueue(&self, partition: Option<i32>, operation: Operation<S>) -> Result<(), ErrorCode> {
-        let queue = self.queue(partition.ok_or(ErrorCode::NOT_COORDINATOR)?)?;
-        // If the task has ended, the responder is dropped, which answers with NOT_COORDINATOR.
-        let _ended = queue.send(operation).await;
-        Ok(())
+        match key.id().and_then(|id| self.partition_for(id)) {
+            Some(partition) => self.submit(partition, key, operation).await,
+            None => PendingResponse::failed(ErrorCode::NOT_COORDINATOR),
+        }
     }
 
     /// Runs an operation on each partition that this broker coordinates, and joins the responses.

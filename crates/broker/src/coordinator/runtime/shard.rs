@@ -97,16 +97,6 @@ pub(in crate::coordinator) struct Operation<S: CoordinatorShard> {
     pub(super) run: RunOperation<S>,
 }
 
-impl<S: CoordinatorShard> Operation<S> {
-    pub(super) fn new<T: Send + 'static>(
-        key: OperationKey,
-        run: impl FnOnce(&mut ShardContext<'_, S>, Responder<T>) + Send + 'static,
-    ) -> (Self, PendingResponse<T>) {
-        let (responder, response) = Responder::new();
-        (Self { key, run: Box::new(move |context| run(context, responder)) }, response)
-    }
-}
-
 /// The records, responses and follow-up work of an operation.
 pub(super) struct Output<S: CoordinatorShard> {
     pub(super) records: Vec<S::Record>,

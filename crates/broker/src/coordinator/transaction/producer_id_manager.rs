@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 
 use crate::control_plane::controller::{Controller, ControllerError};
 use crate::tasks::TaskGate;
@@ -21,7 +22,7 @@ pub(crate) struct ProducerIdManager {
 #[derive(Debug, Default)]
 struct ProducerIdBlocks {
     current: Range<i64>,
-    next: Option<oneshot::Receiver<Result<Range<i64>, ControllerError>>>,
+    next: Option<JoinHandle<Result<Range<i64>, ControllerError>>>,
 }
 
 impl ProducerIdManager {
@@ -45,9 +46,8 @@ impl ProducerIdManager {
         let id = blocks.current.start;
         blocks.current.start += 1;
         if blocks.current.end - id == PREFETCH_AT {
-            let (controller, (sender, next)) = (Arc::clone(controller), oneshot::channel());
-            gate.spawn(async move { drop(sender.send(controller.allocate_producer_ids().await)) });
-            blocks.next = Some(next);
+            let controller = Arc::clone(controller);
+            blocks.next = Some(gate.spawn(async move { controller.allocate_producer_ids().await }));
         }
         Ok(id)
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 use milena_storage::{AppendOrigin, TopicPartition};
-use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -34,7 +33,7 @@ pub(crate) async fn send_markers(broker: Arc<BrokerContext>) {
     let mut tasks = JoinSet::new();
     while let Some(decided) = broker.transactions.next_decided().await {
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(broker.gate.guard(Box::pin(complete_transaction(Arc::clone(&broker), decided))));
+        tasks.spawn(broker.gate.guard(complete_transaction(Arc::clone(&broker), decided)));
     }
 }
 
@@ -77,17 +76,15 @@ async fn send_to_leaders(
             by_leader.entry(leader.id).or_default().insert(name);
         }
     }
-    let (mut requests, all) = (JoinSet::new(), Arc::new(Mutex::new(BTreeMap::new())));
-    for (leader, partitions) in by_leader {
-        let (results, all) =
-            (send_to_leader(Arc::clone(broker), leader, marker, partitions), Arc::clone(&all));
-        requests.spawn(broker.gate.guard(Box::pin(async move {
-            let results = results.await;
-            all.lock().extend(results);
-        })));
+    let send = |(leader, partitions)| {
+        broker.gate.guard(send_to_leader(Arc::clone(broker), leader, marker, partitions))
+    };
+    let mut requests: JoinSet<_> = by_leader.into_iter().map(send).collect();
+    let mut all = BTreeMap::new();
+    while let Some(results) = requests.join_next().await {
+        all.extend(results.unwrap_or_default());
     }
-    while requests.join_next().await.is_some() {}
-    std::mem::take(&mut all.lock())
+    all
 }
 
 async fn send_to_leader(
