@@ -1,29 +1,32 @@
 //! [`CertificateFields`]: the few fields of an X.509 certificate (RFC 5280) that rustls does not show.
 //!
-//! rustls checks chains and signatures, and the crate `der` decodes. `x509-cert` would add a second version of `syn` to every build,
-//! so only the tests use it, for comparison.
+//! rustls checks chains and signatures, and `x509-parser` decodes. Like Java, that crate accepts what real CAs issue against the
+//! standard's advice, such as negative or long serial numbers, and it keeps the bytes of names and keys, which webpki compares.
 
 use std::fmt;
+use std::time::Duration;
 
 use der::asn1::{
-    AnyRef, BitStringRef, BmpString, GeneralizedTime, Ia5StringRef, ObjectIdentifier, PrintableStringRef,
-    TeletexStringRef, UtcTime, Utf8StringRef,
+    AnyRef, BmpString, Ia5StringRef, ObjectIdentifier, PrintableStringRef, TeletexStringRef, Utf8StringRef,
 };
-use der::{Decode, Tag, TagNumber, Tagged};
+use der::{Decode, Tag, Tagged};
 use rustls::pki_types::UnixTime;
+use x509_parser::asn1_rs::{self, Any, FromDer, Oid};
+use x509_parser::certificate::{TbsCertificate, X509CertificateParser};
+use x509_parser::error::X509Error;
+use x509_parser::extensions::{BasicConstraints, GeneralName, KeyUsage, SubjectAlternativeName};
+use x509_parser::nom::Parser;
+use x509_parser::oid_registry::{
+    OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_KEY_USAGE, OID_X509_EXT_SUBJECT_ALT_NAME,
+};
+use x509_parser::time::ASN1Time;
+use x509_parser::x509::X509Version;
 
-use super::asn1::{items, sequence, split};
+use super::asn1::{items, split};
 
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
-const KEY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.15");
-const SUBJECT_ALT_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.17");
-pub(super) const BASIC_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.19");
-pub(super) const VERSION: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(0) };
-pub(super) const EXTENSIONS: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(3) };
-const DNS_NAME: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(2) };
-/// The bits of keyUsage.
-const DIGITAL_SIGNATURE: usize = 0;
-const KEY_CERT_SIGN: usize = 5;
+/// The tag of a host name in subjectAltName.
+const DNS_NAME: asn1_rs::Tag = asn1_rs::Tag(2);
 
 /// The side that has sent a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +44,11 @@ pub struct CertificateFields<'a> {
     pub is_version_1: bool,
     /// Whether the issuer is the subject.
     pub is_self_issued: bool,
-    /// The content of its AlgorithmIdentifier.
-    pub(super) signature_algorithm: &'a [u8],
     /// The content of its SubjectPublicKeyInfo.
     pub(super) public_key: &'a [u8],
-    validity: AnyRef<'a>,
-    issuer: AnyRef<'a>,
-    subject: AnyRef<'a>,
-    extensions: Option<AnyRef<'a>>,
+    pub(super) issuer_name: DistinguishedName<'a>,
+    pub(super) subject_name: DistinguishedName<'a>,
+    signed_part: TbsCertificate<'a>,
 }
 
 /// A part of a subject, such as `CN=broker`.
@@ -63,50 +63,34 @@ pub struct NameAttribute<'a> {
 impl<'a> CertificateFields<'a> {
     /// Returns `None` if the bytes are not a certificate in DER.
     pub fn parse(certificate: &'a [u8]) -> Option<Self> {
-        let [signed, _algorithm, _signature] = sequence(certificate)?[..] else { return None };
-        let fields = items(signed, Tag::Sequence)?;
-        let (version, fields) = match &fields[..] {
-            [version, rest @ ..] if version.tag() == VERSION => (u8::from_der(version.value()).ok()?, rest),
-            all => (0, all),
-        };
-        let [_serial, algorithm, issuer, validity, subject, key, ref optional @ ..] = *fields else {
-            return None;
-        };
-        let extensions = optional.iter().copied().find(|field| field.tag() == EXTENSIONS);
+        // A peer that is not authenticated yet chooses these bytes, so only the extensions that we need are decoded, when we need them.
+        let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
+        let Ok(([], certificate)) = parser.parse(certificate) else { return None };
+        let signed_part = certificate.tbs_certificate;
+        let content_of = |sequence| AnyRef::from_der(sequence).ok().map(AnyRef::value);
         Some(Self {
-            is_version_1: version == 0,
-            is_self_issued: issuer == subject,
-            signature_algorithm: algorithm.value(),
-            public_key: key.value(),
-            validity,
-            issuer,
-            subject,
-            extensions,
+            is_version_1: signed_part.version == X509Version::V1,
+            is_self_issued: signed_part.issuer.as_raw() == signed_part.subject.as_raw(),
+            public_key: content_of(signed_part.subject_pki.raw)?,
+            issuer_name: DistinguishedName(content_of(signed_part.issuer.as_raw())?),
+            subject_name: DistinguishedName(content_of(signed_part.subject.as_raw())?),
+            signed_part,
         })
     }
 
-    /// Returns notBefore and notAfter.
+    /// Returns notBefore and notAfter. As in webpki, a date before 1970 counts as damaged.
     pub fn validity(&self) -> Option<[UnixTime; 2]> {
-        let time = |value: AnyRef<'_>| {
-            let date = value.decode_as().map(|time: UtcTime| time.to_date_time());
-            let date = date.or_else(|_| value.decode_as().map(|time: GeneralizedTime| time.to_date_time()));
-            Some(UnixTime::since_unix_epoch(date.ok()?.unix_duration()))
+        let unix_time = |time: ASN1Time| {
+            let seconds = u64::try_from(time.timestamp()).ok()?;
+            Some(UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
         };
-        let [not_before, not_after] = items(self.validity, Tag::Sequence)?[..] else { return None };
-        Some([time(not_before)?, time(not_after)?])
+        let validity = &self.signed_part.validity;
+        Some([unix_time(validity.not_before)?, unix_time(validity.not_after)?])
     }
 
     /// Returns the parts of the subject in the order of their encoding. A part usually has one attribute.
     pub fn subject(&self) -> Option<Vec<Vec<NameAttribute<'a>>>> {
-        self.subject_name().parts().filter(|_| self.subject.tag() == Tag::Sequence)
-    }
-
-    pub(super) fn subject_name(&self) -> DistinguishedName<'a> {
-        DistinguishedName(self.subject.value())
-    }
-
-    pub(super) fn issuer_name(&self) -> DistinguishedName<'a> {
-        DistinguishedName(self.issuer.value())
+        self.subject_name.parts()
     }
 
     /// Returns the first CN of the subject, if it has one.
@@ -117,45 +101,50 @@ impl<'a> CertificateFields<'a> {
 
     /// Whether it has basicConstraints with `CA:TRUE`.
     pub fn is_ca(&self) -> Option<bool> {
-        Some(self.extension(BASIC_CONSTRAINTS)?.first().is_some_and(|is_ca| is_ca.decode_as() == Ok(true)))
+        let constraints = self.extension::<BasicConstraints>(&OID_X509_EXT_BASIC_CONSTRAINTS).ok()?;
+        Some(constraints.is_some_and(|constraints| constraints.ca))
     }
 
-    /// Whether it has a subjectAltName with a host name.
+    /// Whether it has a subjectAltName with a host name, even with one that is not valid text.
     pub fn has_dns_name(&self) -> Option<bool> {
-        Some(self.extension(SUBJECT_ALT_NAME)?.iter().any(|name| name.tag() == DNS_NAME))
+        let names = self.extension::<SubjectAlternativeName<'_>>(&OID_X509_EXT_SUBJECT_ALT_NAME).ok()?;
+        let mut names = names.iter().flat_map(|names| &names.general_names);
+        Some(names.any(|name| matches!(name, GeneralName::DNSName(_) | GeneralName::Invalid(DNS_NAME, _))))
+    }
+
+    /// Whether it is signed with this algorithm, which is the content of an AlgorithmIdentifier.
+    pub(super) fn is_signed_with(&self, algorithm: &[u8]) -> bool {
+        let Ok((rest, oid)) = Oid::from_der(algorithm) else { return false };
+        let parameters = Any::from_der(rest).ok().map(|(_, parameters)| parameters);
+        let own = &self.signed_part.signature;
+        own.algorithm == oid && own.parameters == parameters
     }
 
     /// Whether it has no keyUsage, or one with digitalSignature.
-    pub(super) fn can_sign_handshakes(&self) -> Option<bool> {
-        self.allows_usage(DIGITAL_SIGNATURE)
+    pub(super) fn can_sign_handshakes(&self) -> bool {
+        self.allows_usage(KeyUsage::digital_signature)
     }
 
     /// Whether it has `CA:TRUE`, and no keyUsage or one with keyCertSign.
     pub(super) fn can_sign_certificates(&self) -> bool {
-        self.is_ca() == Some(true) && self.allows_usage(KEY_CERT_SIGN) == Some(true)
+        self.is_ca() == Some(true) && self.allows_usage(KeyUsage::key_cert_sign)
     }
 
-    fn allows_usage(&self, bit: usize) -> Option<bool> {
-        let Some(usage) = self.extension_value(KEY_USAGE)? else { return Some(true) };
-        Some(BitStringRef::from_der(usage).ok()?.bits().nth(bit) == Some(true))
-    }
-
-    /// Returns the items of an extension that is a sequence, or no items if it is missing.
-    fn extension(&self, wanted: ObjectIdentifier) -> Option<Vec<AnyRef<'a>>> {
-        self.extension_value(wanted)?.map_or(Some(Vec::new()), sequence)
-    }
-
-    /// Returns `Some(None)` if the extension is missing. A repeated extension counts as damaged.
-    fn extension_value(&self, wanted: ObjectIdentifier) -> Option<Option<&'a [u8]>> {
-        let Some(extensions) = self.extensions else { return Some(None) };
-        let mut found = None;
-        for extension in sequence(extensions.value())? {
-            let [oid, .., value] = items(extension, Tag::Sequence)?[..] else { return None };
-            if oid.decode_as() == Ok(wanted) && found.replace(value.value()).is_some() {
-                return None;
-            }
+    fn allows_usage(&self, has_bit: fn(&KeyUsage) -> bool) -> bool {
+        match self.extension(&OID_X509_EXT_KEY_USAGE) {
+            Ok(Some(usage)) => has_bit(&usage),
+            Ok(None) => true,
+            Err(_) => false,
         }
-        Some(found)
+    }
+
+    /// Decodes an extension. Returns `None` if it is missing, and an error if it is damaged or repeated.
+    fn extension<T: FromDer<'a, X509Error>>(&self, oid: &Oid<'_>) -> Result<Option<T>, X509Error> {
+        let Some(extension) = self.signed_part.get_extension_unique(oid)? else { return Ok(None) };
+        match T::from_der(extension.value)? {
+            ([], value) => Ok(Some(value)),
+            _ => Err(X509Error::InvalidExtensions),
+        }
     }
 }
 
@@ -164,6 +153,8 @@ impl<'a> CertificateFields<'a> {
 pub(super) struct DistinguishedName<'a>(pub(super) &'a [u8]);
 
 impl<'a> DistinguishedName<'a> {
+    /// `X509Name` of x509-parser is not used here, because it silently ends at the first damaged part. A subject becomes a user name, and
+    /// `CN=admin` with a damaged part after it must not become the user `CN=admin`.
     fn parts(self) -> Option<Vec<Vec<NameAttribute<'a>>>> {
         let attribute = |pair| match items(pair, Tag::Sequence)?[..] {
             [oid, value] => Some(NameAttribute { oid: oid.decode_as().ok()?, value }),

@@ -68,7 +68,7 @@ impl ResolvesClientCert for ClientIdentity {
             .filter_map(|der| Some(DistinguishedName(AnyRef::from_der(der).ok()?.value())))
             .collect();
         // The subjects count too, because the server's trust store can have the client's own certificate.
-        let mut own_names = chain.iter().flat_map(|fields| [fields.issuer_name(), fields.subject_name()]);
+        let mut own_names = chain.iter().flat_map(|fields| [fields.issuer_name, fields.subject_name]);
         if let (Some(top), Some(first_named)) = (chain.last(), named.first())
             && !own_names.any(|own| named.iter().any(|name| own.matches(*name)))
         {
@@ -76,7 +76,7 @@ impl ResolvesClientCert for ClientIdentity {
                 tracing::warn!(
                     "connecting without the client certificate: its CA {} is not among the {} that the server accepts, such \
                      as {first_named}",
-                    top.issuer_name(),
+                    top.issuer_name,
                     named.len(),
                 );
             });

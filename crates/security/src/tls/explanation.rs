@@ -191,14 +191,14 @@ impl RefusedChain<'_> {
             Reason::EndEntityUsedAsCa | Reason::UnsupportedCertVersion => {
                 // A root of version 1 in the chain causes this error too, if it is not in the trust store.
                 let is_no_ca = |ca: &&CertificateFields<'_>| {
-                    !ca.can_sign_certificates() && !ca.is_self_issued && self.has_issued(ca.subject_name())
+                    !ca.can_sign_certificates() && !ca.is_self_issued && self.has_issued(ca.subject_name)
                 };
                 let Some(issuer) = self.intermediates.iter().find(is_no_ca) else {
                     return CertificateError::UnknownIssuer;
                 };
                 format!(
                     "{} in its chain is no CA: issue that certificate again with basicConstraints=CA:TRUE and keyUsage=keyCertSign",
-                    issuer.subject_name()
+                    issuer.subject_name
                 )
             }
             Reason::UnknownIssuer => return CertificateError::UnknownIssuer,
@@ -211,18 +211,18 @@ impl RefusedChain<'_> {
     }
 
     fn has_issued(&self, ca: DistinguishedName<'_>) -> bool {
-        self.certificates().any(|certificate| certificate.issuer_name().0 == ca.0)
+        self.certificates().any(|certificate| certificate.issuer_name.0 == ca.0)
     }
 
     fn ca_with_date(&self, date: UnixTime) -> Option<DistinguishedName<'_>> {
         let has_date = |ca: &&CertificateFields<'_>| ca.validity().is_some_and(|dates| dates.contains(&date));
-        self.intermediates.iter().find(has_date).map(CertificateFields::subject_name)
+        self.intermediates.iter().find(has_date).map(|ca| ca.subject_name)
     }
 
     fn explain_key_of_ca(&self) -> Option<String> {
         let roots =
             self.roots.iter().map(|root| (DistinguishedName(&root.subject), &*root.subject_public_key_info));
-        let cas = self.intermediates.iter().map(|ca| (ca.subject_name(), ca.public_key)).chain(roots);
+        let cas = self.intermediates.iter().map(|ca| (ca.subject_name, ca.public_key)).chain(roots);
         cas.filter(|(name, _)| self.has_issued(*name)).find_map(|(name, key)| {
             let key = unsupported_key(key, self.algorithms)?;
             Some(format!("its CA {name} has {key}: use a CA whose key is {SUPPORTED_KEYS}"))
@@ -230,8 +230,8 @@ impl RefusedChain<'_> {
     }
 
     fn explain_signature(&self, algorithm: &[u8]) -> String {
-        let signed = match self.intermediates.iter().find(|ca| ca.signature_algorithm == algorithm) {
-            Some(ca) if self.own.signature_algorithm != algorithm => format!("its CA {}", ca.subject_name()),
+        let signed = match self.intermediates.iter().find(|ca| ca.is_signed_with(algorithm)) {
+            Some(ca) if !self.own.is_signed_with(algorithm) => format!("its CA {}", ca.subject_name),
             _ => "it".to_owned(),
         };
         let oid = oid_at(algorithm, 0).unwrap_or_default();

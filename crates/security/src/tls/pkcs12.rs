@@ -62,7 +62,7 @@ pub(super) fn identity(
         next = CertificateFields::parse(&certificate).filter(|last| !last.is_self_issued).and_then(|last| {
             certificates.iter().position(|bag| {
                 CertificateFields::parse(&bag.content)
-                    .is_some_and(|ca| ca.subject_name().0 == last.issuer_name().0)
+                    .is_some_and(|ca| ca.subject_name.0 == last.issuer_name.0)
             })
         });
         chain.push(certificate);

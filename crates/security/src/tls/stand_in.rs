@@ -2,15 +2,18 @@
 //!
 //! Java accepts both. webpki refuses them before it looks at their chain, and has no option for that.
 
-use der::asn1::AnyRef;
-use der::{Decode, Encode, Tag};
+use der::asn1::{AnyRef, ObjectIdentifier};
+use der::{Decode, Encode, Tag, TagNumber};
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
 };
 
 use super::asn1::{items, join, sequence};
-use super::certificate::{BASIC_CONSTRAINTS, CertificateFields, EXTENSIONS, VERSION};
+use super::certificate::CertificateFields;
 
+const BASIC_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.19");
+const VERSION: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(0) };
+const EXTENSIONS: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(3) };
 /// The content of the field `version` in X.509 version 3.
 const VERSION_3: &[u8] = b"\x02\x01\x02";
 

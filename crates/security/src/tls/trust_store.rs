@@ -27,7 +27,7 @@ pub struct TrustStore {
 impl TrustStore {
     /// Trusts these certificates, and those that the CAs among them have signed.
     pub fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
-        let cas = certificates.iter().filter(|certificate| !is_end_entity(certificate)).cloned().collect();
+        let cas = certificates.iter().filter(|certificate| can_be_root(certificate)).cloned().collect();
         Self { certificates, ..Self::of_roots(cas, provider) }
     }
 
@@ -39,6 +39,7 @@ impl TrustStore {
     }
 
     pub(super) fn has_usable_certificate(&self) -> bool {
+        let is_end_entity = |certificate| fields_of(certificate).is_ok() && !can_be_root(certificate);
         !self.roots.is_empty() || self.certificates.iter().any(is_end_entity)
     }
 
@@ -87,7 +88,7 @@ impl TrustStore {
             return Err(chain.explain(&error));
         }
         // webpki ignores keyUsage. Java checks it, and only it keeps the key of a real CA out of handshakes.
-        if fields.is_ca() == Some(true) && fields.can_sign_handshakes() != Some(true) {
+        if fields.is_ca() == Some(true) && !fields.can_sign_handshakes() {
             return Err(refusal(
                 "it belongs to a CA, and its keyUsage lacks digitalSignature: use a certificate that this CA has issued",
             ));
@@ -160,16 +161,16 @@ pub(super) fn public_key_of(
     Ok(webpki::spki_for_anchor(&anchor))
 }
 
-/// Whether a certificate is known not to be a CA. Such a certificate must not become a root: rustls lets every root sign for any name.
+/// Whether a certificate is known to be a CA. No other certificate may become a root, because rustls lets every root sign for any name.
 ///
 /// Java: `PKIXValidator.verifyTrustAnchor`.
-fn is_end_entity(certificate: &CertificateDer<'_>) -> bool {
+fn can_be_root(certificate: &CertificateDer<'_>) -> bool {
     let Ok(fields) = fields_of(certificate) else { return false };
     if fields.is_version_1 {
         // Version 1 has no extensions, and some old root CAs use it.
-        return !fields.is_self_issued;
+        return fields.is_self_issued;
     }
-    !fields.can_sign_certificates()
+    fields.can_sign_certificates()
 }
 
 /// webpki ignores keyUsage. So a peer whose own certificate has `CA:TRUE` could sign for any name, also without keyCertSign.

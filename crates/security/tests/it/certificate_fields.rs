@@ -1,4 +1,4 @@
-//! Compares the fields of certificates with those that `x509-cert` decodes.
+//! The fields of certificates. `x509-cert` is a second parser, for comparison.
 
 use milena_security::tls::{CertificateFields, Pem};
 use x509_cert::der::Decode;
@@ -41,18 +41,21 @@ fn fields_are_those_of_x509_cert() {
     }
 }
 
-/// A certificate whose fields are unknown can become a root, so `parse` must not be the stricter one.
 #[test]
-fn damaged_certificate_is_parsed_if_x509_cert_parses_it() {
-    for der in test_certificates() {
+fn damaged_certificate_causes_no_panic_and_loses_no_part_of_its_subject() {
+    let odd = Pem::parse(read("unusual/odd-fields.pem").as_bytes()).unwrap().certificates;
+    for der in test_certificates().into_iter().chain(odd) {
+        let count_attributes = |fields: &CertificateFields<'_>| Some(fields.subject()?.concat().len());
+        let attributes = count_attributes(&CertificateFields::parse(&der).unwrap());
         for index in 0..der.len() {
-            let mut damaged = der.to_vec();
-            damaged[index] ^= 1 << (index % 8);
-            match CertificateFields::parse(&damaged) {
-                Some(fields) => {
-                    drop((fields.validity(), fields.common_name(), fields.is_ca(), fields.has_dns_name()));
-                }
-                None => assert!(Certificate::from_der(&damaged).is_err(), "byte {index}"),
+            assert!(CertificateFields::parse(&der[..index]).is_none(), "the first {index} bytes");
+            for bit in 0..8 {
+                let mut damaged = der.to_vec();
+                damaged[index] ^= 1 << bit;
+                let Some(fields) = CertificateFields::parse(&damaged) else { continue };
+                drop((fields.validity(), fields.common_name(), fields.is_ca(), fields.has_dns_name()));
+                let found = count_attributes(&fields);
+                assert!(found.is_none() || found == attributes, "byte {index}, bit {bit}");
             }
         }
     }

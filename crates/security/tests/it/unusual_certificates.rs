@@ -51,6 +51,28 @@ fn security_58_unusual_chain_needs_its_ca_and_its_dates() {
     }
 }
 
+#[test]
+fn odd_serial_numbers_names_and_extensions_are_accepted() {
+    let [leaves @ .., root] = &chain("odd-fields")[..] else { panic!("the file is empty") };
+    assert_eq!(leaves.len(), 3);
+    for leaf in leaves {
+        for trusted in [root, leaf] {
+            assert_eq!(verify(vec![trusted.clone()], std::slice::from_ref(leaf), 2100), Ok(()));
+        }
+    }
+}
+
+/// webpki does not read the dates of a root, so it would let this certificate sign, whatever its basicConstraints say.
+#[test]
+fn security_58_certificate_that_cannot_be_decoded_is_no_root() {
+    let [leaf, .., root] = &chain("odd-fields")[..] else { panic!("the file has no leaf") };
+    let mut damaged = root.to_vec();
+    let utc_time = damaged.windows(2).position(|header| header == [0x17, 13]).unwrap();
+    damaged[utc_time + 2] = b'x';
+    let result = verify(vec![damaged.into()], std::slice::from_ref(leaf), 2100);
+    assert_eq!(result, Err(CertificateError::UnknownIssuer));
+}
+
 /// The bytes that the stand-in lacks must count too.
 #[test]
 fn security_58_no_byte_of_an_unusual_certificate_can_change() {

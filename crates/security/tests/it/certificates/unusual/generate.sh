@@ -73,6 +73,14 @@ issue of-ed448-ca p256 leaf ed448-ca $HOST
 issue rsa-1024 ca/rsa-1024 leaf root $HOST
 issue secp256k1 ca/secp256k1 leaf root $HOST
 
+# Certificates that strict parsers refuse: the serial number is negative, zero or too long, and an extension has a UUID as its OID.
+# The file has three of them, and then their root, which is not in cas.pem.
+odd() { openssl req -x509 -days 36500 -key p256.key -multivalue-rdn -addext 2.25.329800735698586629295641978511506172918=ASN1:NULL "$@"; }
+odd -subj "/CN=odd_ca+O=a*b" -set_serial 0 -out ca/odd.pem
+for serial in -5 0 0x7f0102030405060708090a0b0c0d0e0f101112131415161718; do
+    odd -subj "/CN=odd+OU=a/2.5.4.5=7" -set_serial $serial -CA ca/odd.pem -CAkey p256.key -addext basicConstraints=CA:false
+done | cat - ca/odd.pem >odd-fields.pem
+
 store() { name=$1 && shift && openssl pkcs12 -export -inkey p256.key -in ca-true.pem -out "$name.p12" "$@"; }
 store legacy -legacy -passout pass:pässword
 store no-password -passout pass:
