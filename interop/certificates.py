@@ -22,6 +22,9 @@ VERSION = "4.4.0"
 PASSWORD = "password"
 TIMEOUT_SECONDS = 600
 RECORD_BYTES = 10_000
+# The module that logs why a client's connection has ended, and the reason that rustls gives.
+CONNECTION_LOG = "milena_core::network::connection_metrics"
+TOO_MANY_KEY_UPDATES = "TooManyKeyUpdateRequests"
 PAIRS = [(client, broker) for broker in ("Kafka", "embedded") for client in ("Java", "Milena")]
 
 # A case: the broker's certificate, ssl.client.auth, the client's certificate, the version of TLS, and the result for each of PAIRS.
@@ -121,6 +124,7 @@ class Bench:
 
     def __init__(self, milena, classpath, key_limit, processes):
         self.milena, self.processes = milena, processes
+        self.closed_by_client = 0
         Path("java.security").write_text(f"jdk.tls.keyLimits=AES/GCM/NoPadding KeyUpdate {key_limit}\n")
         java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-Djava.security.properties=java.security", "-cp", classpath]
         java.append("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
@@ -161,8 +165,15 @@ class Bench:
 
     def run_milena(self, *arguments):
         """Returns "ok" and the output, or "failed" and the error."""
-        result = subprocess.run([self.milena, *arguments], capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
-        return ("failed", " ".join(result.stderr.split())) if result.returncode else ("ok", result.stdout)
+        environment = os.environ | {"RUST_LOG": f"warn,{CONNECTION_LOG}=debug"}
+        result = subprocess.run([self.milena, *arguments], capture_output=True, text=True, timeout=TIMEOUT_SECONDS, env=environment)
+        self.closed_by_client += result.stderr.count(TOO_MANY_KEY_UPDATES)
+        error = " ".join(line.strip() for line in result.stderr.splitlines() if "DEBUG" not in line)
+        return ("failed", error) if result.returncode else ("ok", result.stdout)
+
+    def count_closed_connections(self):
+        """Returns how many connections Milena's client and broker have closed because of key updates."""
+        return self.closed_by_client + self.brokers["embedded"].log.read_text().count(TOO_MANY_KEY_UPDATES)
 
     def run_java(self, *words):
         print(*words, file=self.java.stdin, flush=True)
@@ -224,23 +235,32 @@ def try_principal(bench):
     return before != ["failed"] * 4 or after != ["ok"] * 4
 
 
-def try_key_updates(bench, key_limit, is_idempotent, count):
+def try_key_updates(bench, key_limit, count):
+    """rustls closes the connection when Java sends many key updates in a row. Each record must still arrive once, and in order."""
     failures = 0
     for client, name in PAIRS:
         broker, topic = bench.brokers[name], f"large-{client}"
         bench.administer(broker, "topics", "create", topic)
         # Large requests and responses, so that many records of TLS follow each other.
         sizes = {"batch.size": 1_000_000, "linger.ms": 20, "max.partition.fetch.bytes": 20_000_000}
-        properties = broker.client_properties(("p256", "none"), more=sizes | {"enable.idempotence": str(is_idempotent).lower()})
-        written, read = bench.write(client, properties, topic, "large.txt"), bench.read(client, properties, topic)
+        properties = broker.client_properties(("p256", "none"), more=sizes | {"enable.idempotence": "true"})
+        at_start = bench.count_closed_connections()
+        written = bench.write(client, properties, topic, "large.txt")
+        after_writing = bench.count_closed_connections()
+        read = bench.read(client, properties, topic)
+        producer_reconnects, consumer_reconnects = after_writing - at_start, bench.count_closed_connections() - after_writing
         numbers = [int(word) for word in read[1].split()] if read[0] == "ok" else []
-        errors = [text[:300] for status, text in (written, read) if status != "ok"]
-        errors += re.findall("TooManyKeyUpdate.*", broker.log.read_text())[:1]
+        errors = [text[-300:] for status, text in (written, read) if status != "ok"]
+        # Java sends the updates while it reads, so these two cases must have lost a connection. Otherwise the run shows nothing.
+        reconnects = {("Milena", "Kafka"): producer_reconnects, ("Java", "embedded"): consumer_reconnects}
+        if reconnects.get((client, name)) == 0:
+            errors.append("no connection was closed")
         is_expected = numbers == list(range(count)) and not errors
         failures += not is_expected
         print(
-            f"key limit {key_limit}, idempotence {is_idempotent}, {client} to {name} and back: {len(set(numbers))} of {count} records,",
-            f"{len(numbers) - len(set(numbers))} twice{'' if is_expected else f' UNEXPECTED {errors}'}",
+            f"key limit {key_limit}, {client} to {name} and back: {len(set(numbers))} of {count} records,",
+            f"{len(numbers) - len(set(numbers))} twice, {producer_reconnects} reconnects of the producer and {consumer_reconnects} of the",
+            f"consumer{'' if is_expected else f' UNEXPECTED {errors}'}",
         )
     return failures
 
@@ -258,8 +278,9 @@ def main():
     parser.add_argument("milena", type=lambda path: Path(path).resolve(), help="the command")
     parser.add_argument("--classpath", help=f"Kafka's jars [default: those of {VERSION}, from Maven]")
     parser.add_argument("--records", type=int, default=30_000, help="the number of records of 10 kB for the key updates")
+    parser.add_argument("--key-limit", default="2^24", help="the bytes after which Java changes a key; its own default is 2^37")
     arguments = parser.parse_args()
-    classpath, failures = arguments.classpath or download_jars(), 0
+    classpath = arguments.classpath or download_jars()
     sys.stdout.reconfigure(line_buffering=True)
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
@@ -267,12 +288,9 @@ def main():
         Path("one.txt").write_text("0\n")
         with open("large.txt", "w") as file:
             file.writelines(f"{number} {'x' * RECORD_BYTES}\n" for number in range(arguments.records))
-        for key_limit, is_idempotent in ("2^18", True), ("2^26", False):
-            with contextlib.ExitStack() as processes:
-                bench = Bench(arguments.milena, classpath, key_limit, processes)
-                if is_idempotent:
-                    failures += try_certificates(bench) + try_principal(bench)
-                failures += try_key_updates(bench, key_limit, is_idempotent, arguments.records)
+        with contextlib.ExitStack() as processes:
+            bench = Bench(arguments.milena, classpath, arguments.key_limit, processes)
+            failures = try_certificates(bench) + try_principal(bench) + try_key_updates(bench, arguments.key_limit, arguments.records)
     sys.exit(f"{failures} unexpected results" if failures else 0)
 
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use milena_protocol::Frame;
-use milena_security::tls::{KeyUpdateStream, explain_to_server};
+use milena_security::tls::explain_to_server;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -91,9 +91,8 @@ impl<'a> Transport<'a> {
             let (read, write) = stream.halves().ok_or(ConnectionEnd::Gone)?;
             return Ok(Self { read, write, user: None });
         };
-        let mut stream = TlsAcceptor::from(tls.config()).accept(KeyUpdateStream::new(stream)).await?;
-        let (below, session) = stream.get_mut();
-        below.start(session);
+        let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
+        let (_, session) = stream.get_ref();
         let user = match security.sasl {
             None => tls.user_of(session).map_err(|error| CloseReason(error.to_string()))?,
             Some(_) => None,

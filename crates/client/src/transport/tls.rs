@@ -9,7 +9,6 @@ use std::time::Duration;
 use milena_protocol::encode_request;
 use milena_protocol::frame::FrameError;
 use milena_protocol::messages::ApiVersionsRequest;
-use milena_security::tls::KeyUpdateStream;
 use milena_security::{SecurityProtocol, tls};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::time::timeout;
@@ -39,10 +38,10 @@ impl<C: Connector> ChannelBuilder<C> {
         stream: S,
         host: &str,
         address: SocketAddr,
-    ) -> io::Result<TlsStream<KeyUpdateStream<BufReader<S>>>> {
+    ) -> io::Result<TlsStream<BufReader<S>>> {
         let name = tls::server_name(host).map_err(io::Error::other)?;
         let connector = TlsConnector::from(source.current().await.map_err(io::Error::other)?);
-        let stream = KeyUpdateStream::new(BufReader::with_capacity(READ_BUFFER_SIZE, stream));
+        let stream = BufReader::with_capacity(READ_BUFFER_SIZE, stream);
         match connector
             .connect_with(name, stream, |session| session.set_buffer_limit(Some(WRITE_BUFFER_SIZE)))
             .await
@@ -54,9 +53,8 @@ impl<C: Connector> ChannelBuilder<C> {
                 })
             }
             Err(error) => Err(error),
-            Ok(mut stream) => {
-                let (below, session) = stream.get_mut();
-                below.start(session);
+            Ok(stream) => {
+                let (_, session) = stream.get_ref();
                 self.connector.note_tls_session(session);
                 Ok(stream)
             }

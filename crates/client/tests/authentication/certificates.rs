@@ -58,42 +58,6 @@ async fn security_51_log_has_the_principal_as_an_acl_needs_it() {
     assert!(log().contains(r"principal=User:CN=build \#1 host="), "{error}");
 }
 
-/// More than rustls accepts in a row.
-const KEY_UPDATES: usize = 40;
-
-#[tokio::test]
-async fn security_61_client_accepts_a_row_of_key_updates() {
-    let address = serve(|socket| async move {
-        let mut stream = tls_acceptor().accept(socket).await?;
-        let size = stream.read_u32().await?;
-        stream.read_exact(&mut vec![0; size as usize]).await?;
-        (0..KEY_UPDATES).for_each(|_| stream.get_mut().1.refresh_traffic_keys().unwrap());
-        stream.write_all(&[0, 0, 0, 9, 1]).await?;
-        stream.flush().await
-    });
-    let error = ClientConfig::new(address.await).tls(trust()).check().await.unwrap_err();
-    assert_error(&error, ErrorKind::Unreachable, "in the middle of a response");
-}
-
-#[tokio::test]
-async fn security_61_broker_accepts_a_row_of_key_updates() {
-    let (broker, mut ssl) = (TestBroker::start(&[]).await, milena_security::tls::SslSettings::default());
-    ssl.set("ssl.truststore.certificates", CA.certificate()).unwrap();
-    let socket = tokio::net::TcpStream::connect(broker.address_of("SSL")).await.unwrap();
-    let connector = tokio_rustls::TlsConnector::from(ssl.client_config().unwrap());
-    let mut stream = connector.connect("127.0.0.1".try_into().unwrap(), socket).await.unwrap();
-    // As with Java, the updates follow a response. The broker may read earlier ones while it is still in the handshake.
-    for updates in [0, KEY_UPDATES] {
-        (0..updates).for_each(|_| stream.get_mut().1.refresh_traffic_keys().unwrap());
-        // ApiVersions with the correlation id 7.
-        stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 0, 0]).await.unwrap();
-        stream.flush().await.unwrap();
-        let mut response = vec![0; stream.read_u32().await.unwrap() as usize];
-        stream.read_exact(&mut response).await.unwrap();
-        assert_eq!(response[..4], [0, 0, 0, 7]);
-    }
-}
-
 #[tokio::test]
 async fn security_11_changed_files_reach_new_connections() {
     let (broker, folder) = (TestBroker::start(MUTUAL).await, tempfile::tempdir().unwrap());

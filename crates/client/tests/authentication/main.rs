@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod certificates;
+mod key_updates;
 mod logins;
 mod settings;
 mod support;

@@ -12,12 +12,8 @@ mod client;
 #[cfg(feature = "encrypted-keys")]
 mod encrypted_key;
 mod explanation;
-#[cfg(feature = "tokio")]
-mod filler;
 #[cfg(feature = "keystores")]
 mod jks;
-#[cfg(feature = "tokio")]
-mod key_updates;
 #[cfg(feature = "p521")]
 mod p521;
 mod pem;
@@ -34,8 +30,6 @@ mod verifier;
 pub use certificate::{CertificateFields, NameAttribute, PeerRole};
 pub use client::server_name;
 pub use explanation::{explain, explain_to_server};
-#[cfg(feature = "tokio")]
-pub use key_updates::KeyUpdateStream;
 pub use pem::Pem;
 pub use provider::{new_p256_key, provider, signing_key};
 pub use settings::{SslSettings, StoreSettings};

@@ -56,10 +56,6 @@ fn extend(mut provider: CryptoProvider) -> CryptoProvider {
             provider.kx_groups.push(&super::p521::P521Group);
         }
     }
-    #[cfg(feature = "tokio")]
-    for suite in &mut provider.cipher_suites {
-        *suite = super::filler::with_fillers(*suite);
-    }
     provider.signature_verification_algorithms = algorithms.leak();
     provider
 }

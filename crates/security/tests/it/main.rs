@@ -5,7 +5,6 @@
 mod certificate_fields;
 mod handshakes;
 mod http;
-mod key_updates;
 mod logins;
 mod pkcs12;
 mod stores;

@@ -46,6 +46,10 @@ impl NetworkClient {
             Event::Disconnected { connection, reason } => self.handle_disconnected(connection, &reason, now),
             Event::TlsFailed { connection, reason } => {
                 let Some(node) = self.nodes.node_of(connection) else { return };
+                if self.state(node) == ConnectionState::Ready {
+                    // Both sides have accepted each other, so this is no failed authentication (security_61).
+                    return self.disconnect(node, DisconnectCause::Lost, &reason, now);
+                }
                 let error = HandshakeError::Authentication { code: None, reason, is_retriable: false };
                 self.fail_handshake(node, connection, &error, now);
             }
