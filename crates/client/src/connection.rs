@@ -62,10 +62,11 @@ pub(crate) async fn run<C: Connector>(
         }
     };
     let Err(error) = serve.await else { return };
-    let event = match channels.explain_tls_failure(&error) {
-        Some(reason) => Event::TlsFailed { connection, reason },
-        None => Event::Disconnected { connection, reason: error.to_string() },
-    };
+    let event = channels.explain_tls_failure(connection, &error).unwrap_or_else(|| {
+        // The client's own refusals have these two kinds. The operating system never uses them.
+        let is_hang_up = !matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidData);
+        Event::Disconnected { connection, reason: error.to_string(), is_hang_up }
+    });
     // Ignore the error: the driver may already have ended.
     let _ = events.send(event).await;
 }

@@ -321,7 +321,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             tracing::debug!(?connection, "the connection's task has ended");
             self.connections.remove(&connection);
             let reason = "the connection has ended".to_owned();
-            self.found.push(Event::Disconnected { connection, reason });
+            self.found.push(Event::Disconnected { connection, reason, is_hang_up: false });
         }
     }
 

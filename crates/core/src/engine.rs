@@ -115,6 +115,8 @@ pub enum Event {
         connection: ConnectionId,
         /// The error text. The engine adds the node and the address.
         reason: String,
+        /// Whether the peer or the network has ended it. Otherwise the client has, for example after bytes that it cannot read.
+        is_hang_up: bool,
     },
     /// The connection has ended with a certificate error or a TLS alert, or because only one side uses TLS.
     TlsFailed {
@@ -122,6 +124,8 @@ pub enum Event {
         connection: ConnectionId,
         /// The error text. The engine adds the address.
         reason: String,
+        /// Whether only one side uses TLS.
+        is_wrong_protocol: bool,
     },
     /// The result of [`Command::Sasl`].
     Sasl {

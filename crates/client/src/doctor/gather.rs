@@ -122,7 +122,7 @@ impl<N: Network> Gatherer<N> {
 
     async fn resolve(self: Arc<Self>, address: Address) -> Progress {
         let started_at = Instant::now();
-        let refused = |reason| Some(StepFailure { step: StepKind::Name, kind: FailureKind::Refused, reason });
+        let refused = |reason: String| Some(StepFailure::new(StepKind::Name, FailureKind::Refused, &reason));
         let failure =
             match timeout_at(self.limits.step_deadline(started_at), self.network.resolve(&address)).await {
                 Err(_) => self.limits.expire(StepKind::Name, started_at).into_failure(),

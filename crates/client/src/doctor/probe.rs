@@ -59,7 +59,7 @@ impl Limits {
             return ProbeError::OutOfTime;
         }
         let reason = format!("no response for {:.1} s", waited.as_secs_f64());
-        ProbeError::Failed(StepFailure { step, kind: FailureKind::Silent, reason })
+        ProbeError::Failed(StepFailure::new(step, FailureKind::Silent, &reason))
     }
 }
 
@@ -170,9 +170,9 @@ impl StepLog {
     }
 
     /// A step can fail after its end: in TLS 1.3, a broker refuses a client certificate after the handshake.
-    fn fail(&mut self, step: StepKind, kind: FailureKind, reason: &str) -> ProbeError {
-        self.done.retain(|done| done.kind < step);
-        ProbeError::Failed(StepFailure { step, kind, reason: format!("{reason:.600}") })
+    fn fail(&mut self, failure: StepFailure) -> ProbeError {
+        self.done.retain(|done| done.kind < failure.step);
+        ProbeError::Failed(failure)
     }
 }
 
@@ -247,7 +247,7 @@ impl<C: Connector> Probe<C> {
 
     /// Returns the failure of the last step, for a response that a client cannot use.
     pub(super) fn reject_metadata(&mut self, reason: &str) -> ProbeError {
-        self.steps.fail(StepKind::Metadata, FailureKind::Refused, reason)
+        self.steps.fail(StepFailure::new(StepKind::Metadata, FailureKind::Refused, reason))
     }
 
     /// Sends a request. The first one must be Metadata.
@@ -343,13 +343,15 @@ impl<C: Connector> Probe<C> {
         };
         match event {
             None => self.error = Some(self.limits.expire(self.steps.current(), since)),
-            Some(Event::TlsFailed { reason, .. }) => {
-                self.error = Some(self.steps.fail(StepKind::Tls, FailureKind::Wrong, &reason));
+            Some(Event::TlsFailed { reason, is_wrong_protocol, .. }) => {
+                let failure = StepFailure::new(StepKind::Tls, FailureKind::Wrong, &reason);
+                self.error = Some(self.steps.fail(StepFailure { is_wrong_protocol, ..failure }));
             }
-            Some(Event::Disconnected { reason, .. })
-                if self.steps.current() != StepKind::Connection && !is_hang_up(&reason) =>
+            Some(Event::Disconnected { reason, is_hang_up: false, .. })
+                if self.steps.current() != StepKind::Connection =>
             {
-                self.error = Some(self.steps.fail(self.steps.current(), FailureKind::Wrong, &reason));
+                let failure = StepFailure::new(self.steps.current(), FailureKind::Wrong, &reason);
+                self.error = Some(self.steps.fail(failure));
             }
             Some(event) => {
                 if matches!(event, Event::Connected { .. }) {
@@ -368,10 +370,13 @@ impl<C: Connector> Probe<C> {
                 self.steps.complete(StepKind::Login);
             }
             StateChange::Disconnected { cause, reason } => {
-                let (step, kind) = match cause {
-                    DisconnectCause::AuthenticationFailed(_) => (StepKind::Login, FailureKind::Wrong),
-                    DisconnectCause::ProtocolViolation => (step, FailureKind::Wrong),
-                    _ => (step, FailureKind::Refused),
+                let failure = match *cause {
+                    DisconnectCause::AuthenticationFailed { is_wrong_protocol, .. } => StepFailure {
+                        is_wrong_protocol,
+                        ..StepFailure::new(StepKind::Login, FailureKind::Wrong, reason)
+                    },
+                    DisconnectCause::ProtocolViolation => StepFailure::new(step, FailureKind::Wrong, reason),
+                    _ => StepFailure::new(step, FailureKind::Refused, reason),
                 };
                 let may_reconnect = matches!(
                     (cause, self.steps.pending.front()),
@@ -381,7 +386,7 @@ impl<C: Connector> Probe<C> {
                 if may_reconnect && self.reconnects < RECONNECTS_MAX {
                     self.reconnects += 1;
                 } else {
-                    self.error = Some(self.steps.fail(step, kind, reason));
+                    self.error = Some(self.steps.fail(failure));
                 }
             }
             StateChange::Connecting | StateChange::Suspected { .. } | StateChange::Cleared => {}
@@ -390,11 +395,5 @@ impl<C: Connector> Probe<C> {
 }
 
 fn wrong_response(failure: &RequestFailure) -> ProbeError {
-    let reason = failure.to_string();
-    ProbeError::Failed(StepFailure { step: StepKind::Metadata, kind: FailureKind::Wrong, reason })
-}
-
-/// Whether the peer or the network has ended a connection. Otherwise the client has, because of bytes that it cannot read.
-fn is_hang_up(reason: &str) -> bool {
-    reason.contains("closed") || reason.contains("os error")
+    ProbeError::Failed(StepFailure::new(StepKind::Metadata, FailureKind::Wrong, &failure.to_string()))
 }

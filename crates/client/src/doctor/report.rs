@@ -106,6 +106,16 @@ pub struct StepFailure {
     pub kind: FailureKind,
     /// The error that a client gets.
     pub reason: String,
+    /// Whether the listener has another security.protocol than the client. The report has that as the code of a finding.
+    #[serde(skip)]
+    pub(super) is_wrong_protocol: bool,
+}
+
+impl StepFailure {
+    pub(super) fn new(step: StepKind, kind: FailureKind, reason: &str) -> Self {
+        // The reason can quote the peer, so its length is limited.
+        Self { step, kind, reason: format!("{reason:.600}"), is_wrong_protocol: false }
+    }
 }
 
 named_enum! {

@@ -67,7 +67,7 @@ fn code_of(failure: &StepFailure) -> FindingCode {
         (StepKind::Connection, FailureKind::Silent) => FindingCode::HostSilent,
         (StepKind::Connection, _) => FindingCode::ConnectionRefused,
         (_, FailureKind::Silent) => FindingCode::BrokerSilent,
-        _ if failure.reason.contains("try security.protocol=") => FindingCode::WrongSecurityProtocol,
+        _ if failure.is_wrong_protocol => FindingCode::WrongSecurityProtocol,
         (StepKind::Login, _) => FindingCode::LoginFailed,
         (_, FailureKind::Refused) => FindingCode::ConnectionClosed,
         (StepKind::Tls, _) => FindingCode::TlsFailed,

@@ -92,12 +92,12 @@ impl Case {
     fn fail(&mut self, id: usize, step: StepKind, kind: FailureKind) {
         let visit = &mut self.look.visits[id - 1];
         visit.steps.retain(|done| done.kind < step);
-        (visit.view, visit.failure) = (None, Some(StepFailure { step, kind, reason: "reason".to_owned() }));
+        (visit.view, visit.failure) = (None, Some(StepFailure::new(step, kind, "reason")));
     }
 
     /// Gives broker 1 another IP address, to which no connection is possible.
     fn add_dead_ip(&mut self, ip: &str, kind: FailureKind) {
-        let failure = Some(StepFailure { step: StepKind::Connection, kind, reason: "reason".to_owned() });
+        let failure = Some(StepFailure::new(StepKind::Connection, kind, "reason"));
         self.look.visits.push(Visit { failure, ..Visit::new(address(1), ip.parse().ok()) });
     }
 

@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use milena_core::engine::{ConnectionId, Event};
 use milena_protocol::encode_request;
 use milena_protocol::frame::FrameError;
 use milena_protocol::messages::ApiVersionsRequest;
@@ -49,7 +50,10 @@ impl<C: Connector> ChannelBuilder<C> {
             Err(error) if tls::explain(&error).is_none() => {
                 Err(match timeout(DIAGNOSIS_TIMEOUT, self.answers_without_tls(host, address)).await {
                     Ok(Ok(true)) => io::Error::other(PlaintextListener),
-                    _ => io::Error::other(format!("the connection was closed in the TLS handshake: {error}")),
+                    _ => io::Error::new(
+                        io::ErrorKind::ConnectionAborted,
+                        format!("the connection was closed in the TLS handshake: {error}"),
+                    ),
                 })
             }
             Err(error) => Err(error),
@@ -75,17 +79,18 @@ impl<C: Connector> ChannelBuilder<C> {
         Ok(stream.read_i32().await? == CORRELATION_ID)
     }
 
-    /// Explains an error of TLS. Returns `None` for other errors, which are retriable.
-    pub(crate) fn explain_tls_failure(&self, error: &io::Error) -> Option<String> {
+    /// Returns the event that explains an error of TLS. Returns `None` for other errors, which are retriable.
+    pub(crate) fn explain_tls_failure(&self, connection: ConnectionId, error: &io::Error) -> Option<Event> {
         let advice = |has_tls| SecurityProtocol::of(has_tls, self.security.authenticator.is_some());
         let cause = error.get_ref()?;
-        if cause.is::<PlaintextListener>() {
-            return Some(format!("{cause}: try security.protocol={}", advice(false)));
-        }
-        if let Some(FrameError::OtherProtocol([0x15 | 0x16, ..])) = cause.downcast_ref() {
-            return Some(format!("this listener requires TLS: try security.protocol={}", advice(true)));
-        }
-        tls::explain(error).map(|error| error.to_string())
+        let (reason, is_wrong_protocol) = if cause.is::<PlaintextListener>() {
+            (format!("{cause}: try security.protocol={}", advice(false)), true)
+        } else if let Some(FrameError::OtherProtocol([0x15 | 0x16, ..])) = cause.downcast_ref() {
+            (format!("this listener requires TLS: try security.protocol={}", advice(true)), true)
+        } else {
+            (tls::explain(error)?.to_string(), false)
+        };
+        Some(Event::TlsFailed { connection, reason, is_wrong_protocol })
     }
 }
 

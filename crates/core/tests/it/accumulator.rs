@@ -606,7 +606,8 @@ fn accumulator_29_buffer_is_reused_only_after_the_socket_write() {
     let (connection, frame) = hold_produce_frame(&mut test);
     let written = frame.to_bytes();
     // The batch expires, its connection ends and its records fail. But the socket may still read the bytes.
-    test.harness.schedule(secs(1), Event::Disconnected { connection, reason: "gone".to_owned() });
+    test.harness
+        .schedule(secs(1), Event::Disconnected { connection, reason: "gone".to_owned(), is_hang_up: true });
     test.harness.peer.broker(1).silent = true;
     test.harness.advance(secs(60));
     assert!(matches!(first.result(), Some(Err(ProduceError::TimedOut { .. }))));

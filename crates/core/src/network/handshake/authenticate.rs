@@ -60,10 +60,12 @@ impl Authenticate {
             ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
                 format!("the broker offers only [{}]: change sasl.mechanism", response.mechanisms.join(", "))
             }
-            ErrorCode::ILLEGAL_SASL_STATE if response.mechanisms.is_empty() => self.no_sasl(),
+            ErrorCode::ILLEGAL_SASL_STATE if response.mechanisms.is_empty() => {
+                return Err(self.no_sasl(Some(response.error_code)));
+            }
             code => code.message().to_owned(),
         };
-        Err(self.failure(Some(response.error_code), &reason))
+        Err(self.failure(Some(response.error_code), &reason, false))
     }
 
     fn handle_reply(&mut self, outcome: &Response) -> Result<SaslCommand, HandshakeError> {
@@ -76,25 +78,26 @@ impl Authenticate {
             let text =
                 response.error_message.as_deref().filter(|text| !text.is_empty()).unwrap_or(code.message());
             let hint = self.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-            return Err(self.failure(Some(code), &format!("{text}{hint}")));
+            return Err(self.failure(Some(code), &format!("{text}{hint}"), false));
         }
         let millis = u64::try_from(response.session_lifetime_ms).ok().filter(|millis| *millis > 0);
         self.session_lifetime = millis.map(Duration::from_millis);
         Ok(SaslCommand::Reply(SaslBytes(response.auth_bytes)))
     }
 
-    fn no_sasl(&self) -> String {
+    fn no_sasl(&self, code: Option<ErrorCode>) -> HandshakeError {
         let protocol = if self.has_tls { "SSL" } else { "PLAINTEXT" };
-        format!("this listener has no SASL: try security.protocol={protocol}")
+        self.failure(code, &format!("this listener has no SASL: try security.protocol={protocol}"), true)
     }
 
-    fn failure(&self, code: Option<ErrorCode>, reason: &str) -> HandshakeError {
+    fn failure(&self, code: Option<ErrorCode>, reason: &str, is_wrong_protocol: bool) -> HandshakeError {
         let name = code.map(|code| format!(" with {code}")).unwrap_or_default();
         let reason = format!("the {} login failed{name}: {reason}", self.mechanism);
         HandshakeError::Authentication {
             code,
             reason,
             is_retriable: code.is_some_and(ErrorCode::is_retriable),
+            is_wrong_protocol,
         }
     }
 }
@@ -109,8 +112,7 @@ impl HandshakeStep for Authenticate {
             Some(response) if self.is_mechanism_accepted => self.handle_reply(response)?,
             Some(response) => self.handle_handshake(response)?,
             None => {
-                let version = latest(versions, ApiKey::SaslHandshake)
-                    .ok_or_else(|| self.failure(None, &self.no_sasl()))?;
+                let version = latest(versions, ApiKey::SaslHandshake).ok_or_else(|| self.no_sasl(None))?;
                 self.version = latest(versions, ApiKey::SaslAuthenticate).filter(|_| version > 0);
                 return Ok(offer(&self.mechanism, self.version.map_or(0, |_| version)));
             }
@@ -127,7 +129,12 @@ impl HandshakeStep for Authenticate {
             SaslStep::Done => Ok(Next::LoggedIn { session_lifetime: self.session_lifetime }),
             SaslStep::Failed { reason, is_retriable } => {
                 let reason = format!("the {} login failed: {reason}", self.mechanism);
-                Err(HandshakeError::Authentication { code: None, reason, is_retriable })
+                Err(HandshakeError::Authentication {
+                    code: None,
+                    reason,
+                    is_retriable,
+                    is_wrong_protocol: false,
+                })
             }
         }
     }
@@ -162,7 +169,12 @@ impl HandshakeStep for DetectSasl {
             if self.has_tls { "SASL_SSL" } else { "SASL_PLAINTEXT" },
             response.mechanisms.join(", "),
         );
-        Err(HandshakeError::Authentication { code: None, reason, is_retriable: false })
+        Err(HandshakeError::Authentication {
+            code: None,
+            reason,
+            is_retriable: false,
+            is_wrong_protocol: true,
+        })
     }
 }
 

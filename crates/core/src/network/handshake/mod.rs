@@ -86,7 +86,7 @@ pub(super) enum HandshakeError {
     #[error("the broker has rejected ApiVersions: {}: {}", .0, .0.message())]
     Refused(ErrorCode),
     #[error("{reason}")]
-    Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool },
+    Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool, is_wrong_protocol: bool },
     #[error("the driver has reported a SASL step outside of a login")]
     UnexpectedSaslStep,
     /// The connection leads to another broker than the metadata says.

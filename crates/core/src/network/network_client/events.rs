@@ -43,14 +43,21 @@ impl NetworkClient {
             Event::Connected { connection } => self.handle_connected(connection, now),
             Event::Received { connection, frame } => self.handle_received(connection, frame, now),
             Event::Transmitted { connection } => self.handle_transmitted(connection, now),
-            Event::Disconnected { connection, reason } => self.handle_disconnected(connection, &reason, now),
-            Event::TlsFailed { connection, reason } => {
+            Event::Disconnected { connection, reason, .. } => {
+                self.handle_disconnected(connection, &reason, now);
+            }
+            Event::TlsFailed { connection, reason, is_wrong_protocol } => {
                 let Some(node) = self.nodes.node_of(connection) else { return };
                 if self.state(node) == ConnectionState::Ready {
                     // Both sides have accepted each other, so this is no failed authentication (security_61).
                     return self.disconnect(node, DisconnectCause::Lost, &reason, now);
                 }
-                let error = HandshakeError::Authentication { code: None, reason, is_retriable: false };
+                let error = HandshakeError::Authentication {
+                    code: None,
+                    reason,
+                    is_retriable: false,
+                    is_wrong_protocol,
+                };
                 self.fail_handshake(node, connection, &error, now);
             }
             Event::Sasl { connection, step } => {
@@ -372,13 +379,13 @@ impl NetworkClient {
             HandshakeError::Misrouted { .. } => DisconnectCause::Misrouted,
             // The connection has worked before. Callers get an error only if a new one fails too.
             _ if self.state(node) == ConnectionState::Ready => DisconnectCause::Lost,
-            HandshakeError::Authentication { code, is_retriable: false, .. } => {
-                DisconnectCause::AuthenticationFailed(code)
+            HandshakeError::Authentication { code, is_retriable: false, is_wrong_protocol, .. } => {
+                DisconnectCause::AuthenticationFailed { code, is_wrong_protocol }
             }
             _ => DisconnectCause::SetupFailed,
         };
         self.disconnect(node, cause, &error.to_string(), now);
-        if matches!(cause, DisconnectCause::AuthenticationFailed(_)) && !self.is_logged_in() {
+        if matches!(cause, DisconnectCause::AuthenticationFailed { .. }) && !self.is_logged_in() {
             // Find out now whether the other brokers refuse too (security_30, security_31).
             let untried = self.nodes.mains().filter(|(_, state)| !state.has_failed_to_connect());
             for other in untried.map(|(id, _)| id).collect::<Vec<_>>() {

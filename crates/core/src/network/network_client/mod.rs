@@ -77,8 +77,13 @@ pub enum StateChange {
 pub enum DisconnectCause {
     /// The connection could not be established, or the handshake failed.
     SetupFailed,
-    /// TLS or the login has failed, with this error code of the broker. A retry with the same settings would fail too.
-    AuthenticationFailed(Option<ErrorCode>),
+    /// TLS or the login has failed. A retry with the same settings would fail too.
+    AuthenticationFailed {
+        /// The broker's error code, if it has sent one.
+        code: Option<ErrorCode>,
+        /// Whether the listener has another security.protocol than the client.
+        is_wrong_protocol: bool,
+    },
     /// The broker has closed it instead of answering a new client without SASL. The next connection asks whether a login is required.
     FirstRequestDropped,
     /// The address belongs to another broker or another cluster than the metadata says (KIP-1242).
@@ -139,7 +144,7 @@ pub struct NetworkClient {
 impl NodeStateChange {
     /// The error for callers, if TLS or the login has failed.
     pub(crate) fn authentication_failure(&self) -> Option<AuthenticationFailure> {
-        let StateChange::Disconnected { cause: DisconnectCause::AuthenticationFailed(code), .. } =
+        let StateChange::Disconnected { cause: DisconnectCause::AuthenticationFailed { code, .. }, .. } =
             self.change
         else {
             return None;
@@ -155,7 +160,7 @@ impl NodeStateChange {
             DisconnectCause::Idle | DisconnectCause::Dropped | DisconnectCause::Abandoned => None,
             DisconnectCause::SetupFailed
             | DisconnectCause::Misrouted
-            | DisconnectCause::AuthenticationFailed(_) => {
+            | DisconnectCause::AuthenticationFailed { .. } => {
                 Some(format!("cannot connect to {address}: {reason}"))
             }
             DisconnectCause::Lost

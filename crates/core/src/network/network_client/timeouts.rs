@@ -198,7 +198,7 @@ impl NetworkClient {
             cause,
             DisconnectCause::SetupFailed
                 | DisconnectCause::Misrouted
-                | DisconnectCause::AuthenticationFailed(_)
+                | DisconnectCause::AuthenticationFailed { .. }
         );
         let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.connecting_since));
         if unwanted && state.suspected_since.take().is_some() {

@@ -174,7 +174,10 @@ impl<E: Engine> Harness<E> {
     pub fn disconnect(&mut self, broker: i32, reason: &str) {
         for connection in self.peer.connections_of(broker) {
             self.peer.forget(connection);
-            self.schedule(Duration::ZERO, Event::Disconnected { connection, reason: reason.to_owned() });
+            self.schedule(
+                Duration::ZERO,
+                Event::Disconnected { connection, reason: reason.to_owned(), is_hang_up: true },
+            );
         }
     }
 
@@ -256,7 +259,10 @@ impl<E: Engine> Harness<E> {
         if self.uplink.closes_above.is_some_and(|limit| frame.bytes.len() > limit) {
             // The responses that are still on their way are lost.
             self.peer.forget(connection);
-            self.schedule(Duration::ZERO, Event::Disconnected { connection, reason: "reset".to_owned() });
+            self.schedule(
+                Duration::ZERO,
+                Event::Disconnected { connection, reason: "reset".to_owned(), is_hang_up: true },
+            );
         }
         self.transmit(connection, &frame.bytes);
     }
@@ -273,7 +279,11 @@ impl<E: Engine> Harness<E> {
             }
             let event = match reply {
                 Some(frame) => Event::Received { connection, frame },
-                None => Event::Disconnected { connection, reason: "connection reset by peer".to_owned() },
+                None => Event::Disconnected {
+                    connection,
+                    reason: "connection reset by peer".to_owned(),
+                    is_hang_up: true,
+                },
             };
             let delay = self.in_order(connection, self.peer.latency + delay);
             self.schedule(delay, event);
@@ -302,7 +312,7 @@ impl<E: Engine> Harness<E> {
             Reach::Accepts => self.schedule(latency, Event::Connected { connection }),
             Reach::Refuses => {
                 let reason = "connection refused".to_owned();
-                self.schedule(latency, Event::Disconnected { connection, reason });
+                self.schedule(latency, Event::Disconnected { connection, reason, is_hang_up: true });
             }
             Reach::BlackHole => {}
         }
