@@ -37,7 +37,7 @@ impl EmbeddedCluster {
     /// [`ClusterError::UnknownBroker`].
     pub fn black_hole(&self, id: i32) -> Result<FaultGuard, ClusterError> {
         self.member(id)?;
-        Ok(self.net_fault(format!("black hole {id}"), &[id], [NetFault::BlackHole(id)]))
+        Ok(self.net_fault_as(format!("black hole {id}"), Hindrance::BlackHole(id), [NetFault::BlackHole(id)]))
     }
 
     /// Cuts the connection between two brokers: they cannot replicate from each other, and if one is the controller, the other gets no
@@ -233,9 +233,9 @@ impl EmbeddedCluster {
 
     /// Records that a broker is killed, stopped or paused, or with `None` that it runs again.
     pub(super) fn record_state(&self, id: i32, state: Option<&str>) {
-        self.journal.end_faults(|_, fault| is_state(&fault.what) && fault.hindrance.brokers() == [id]);
+        self.journal.end_faults(|_, fault| fault.hindrance == Hindrance::NotRunning(id));
         if let Some(state) = state {
-            self.journal.begin_fault(format!("{state} {id}"), Hindrance::Brokers(vec![id]));
+            self.journal.begin_fault(format!("{state} {id}"), Hindrance::NotRunning(id));
         }
     }
 
@@ -254,7 +254,9 @@ impl EmbeddedCluster {
         self.member(id)?.faults.machine.heal();
         self.network.heal(Some(id));
         self.intercepts.heal(Some(id));
-        self.journal.end_faults(|_, fault| !is_state(&fault.what) && fault.hindrance.brokers().contains(&id));
+        self.journal.end_faults(|_, fault| {
+            fault.hindrance != Hindrance::NotRunning(id) && fault.hindrance.brokers().contains(&id)
+        });
         Ok(())
     }
 
@@ -265,7 +267,7 @@ impl EmbeddedCluster {
         for member in self.members.values() {
             member.faults.machine.heal();
         }
-        self.journal.end_faults(|_, fault| !is_state(&fault.what));
+        self.journal.end_faults(|_, fault| !matches!(fault.hindrance, Hindrance::NotRunning(_)));
     }
 
     /// Descriptions of a broker's active faults.
@@ -325,9 +327,4 @@ impl EmbeddedCluster {
         };
         self.guard(what, hindrance, faults.into_iter().map(undo).collect(), None)
     }
-}
-
-/// Whether a fault in the journal is from [`EmbeddedCluster::record_state`].
-fn is_state(what: &str) -> bool {
-    what.split_once(' ').is_some_and(|(state, _)| [KILLED, STOPPED, PAUSED].contains(&state))
 }

@@ -66,7 +66,7 @@ fn unhindered_since(facts: &Facts, client: ClientIndex, from: Millis, to: Millis
             (Hindrance::Client(id), _) if facts.name(client).id != *id => {}
             (_, Some(end)) if end <= to => since = since.max(end),
             // The cluster goes on without a broker that stays down.
-            (Hindrance::Brokers(_), None) if fault.from + MIN_BLOCK < from => {}
+            (hindrance, None) if !hindrance.brokers().is_empty() && fault.from + MIN_BLOCK < from => {}
             _ => return None,
         }
     }

@@ -271,6 +271,7 @@ fn hinders(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
     match &fault.hindrance {
         Hindrance::Nothing => false,
         Hindrance::Brokers(ids) => ids.contains(&pause.broker),
+        Hindrance::BlackHole(id) | Hindrance::NotRunning(id) => *id == pause.broker,
         Hindrance::AllBrokers | Hindrance::Crash => true,
         Hindrance::Client(id) => facts.name(pause.client).id == *id,
     }
@@ -317,12 +318,15 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
     }
     let during =
         |fault: &&SeenFault| fault.from <= pause.at && fault.to.is_none_or(|to| to >= pause.previous_at);
-    let silent =
-        facts.journal.faults.iter().filter(during).find(|fault| fault.what.starts_with("black hole"));
+    let silent = facts
+        .journal
+        .faults
+        .iter()
+        .filter(during)
+        .find(|fault| matches!(fault.hindrance, Hindrance::BlackHole(_)));
     let mut finding = Finding::new(FindingKind::Stalled, Some(name), stall.length(), summary)
         .at(worst.iter().map(to_place).collect());
-    if let Some(fault) = silent {
-        let broker = fault.hindrance.brokers().first().copied().unwrap_or(-1);
+    if let Some(fault @ SeenFault { hindrance: Hindrance::BlackHole(broker), .. }) = silent {
         let end = if fault.to.is_some_and(|to| to <= pause.at) {
             ", and went on only after that host was back"
         } else {

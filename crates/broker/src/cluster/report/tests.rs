@@ -182,7 +182,7 @@ impl History {
     fn fault(&mut self, hindrance: Hindrance, ms: Option<u64>) -> &mut Self {
         let from = self.0.journal.now + 1;
         self.0.journal.faults.push(SeenFault {
-            what: "black hole 1".to_owned(),
+            what: "a fault".to_owned(),
             hindrance,
             from,
             to: ms.map(|ms| from + ms),
@@ -196,7 +196,7 @@ impl History {
 
     /// Broker 1 is silent from now on, and is replaced after a second.
     fn dead_host(&mut self) -> &mut Self {
-        self.fault(Hindrance::Brokers(vec![1]), None).wait(990).fail_over(i64::MAX)
+        self.fault(Hindrance::BlackHole(1), None).wait(990).fail_over(i64::MAX)
     }
 
     /// Five records pass, with this pause before each.
@@ -415,6 +415,23 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
             &[],
         ),
     ]);
+}
+
+#[test]
+fn check_07_only_a_black_hole_is_reported_as_a_silent_broker() {
+    for (hindrance, is_silent) in [(Hindrance::BlackHole(1), true), (Hindrance::NotRunning(1), false)] {
+        let mut history = History::new();
+        history
+            .work(0)
+            .feed("f")
+            .fault(hindrance, None)
+            .wait(990)
+            .fail_over(i64::MAX)
+            .wait(4_990)
+            .fetch(5..6);
+        let cause = history.report().findings[0].cause.clone().unwrap_or_default();
+        assert_eq!(cause.contains("the silent broker 1"), is_silent, "{cause}");
+    }
 }
 
 #[test]

@@ -180,6 +180,10 @@ pub(crate) enum Hindrance {
     Nothing,
     /// The requests to these brokers.
     Brokers(Vec<i32>),
+    /// The requests to a broker whose host is silent, so that clients learn of it only by a timeout.
+    BlackHole(i32),
+    /// The requests to a broker that is killed, stopped or paused. Healing does not end this: only a restart or a resume does.
+    NotRunning(i32),
     AllBrokers,
     /// All clients: their program is killed, and has not connected again yet.
     Crash,
@@ -189,7 +193,11 @@ pub(crate) enum Hindrance {
 
 impl Hindrance {
     pub(crate) fn brokers(&self) -> &[i32] {
-        if let Self::Brokers(ids) = self { ids } else { &[] }
+        match self {
+            Self::Brokers(ids) => ids,
+            Self::BlackHole(id) | Self::NotRunning(id) => std::slice::from_ref(id),
+            Self::Nothing | Self::AllBrokers | Self::Crash | Self::Client(_) => &[],
+        }
     }
 }
 

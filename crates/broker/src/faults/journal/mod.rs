@@ -408,7 +408,7 @@ mod tests {
     fn check_02_journal_is_off_until_it_is_started() {
         let journal = Arc::new(Journal::default());
         assert!(journal.witness(1, &Arc::default(), ClientName::default).is_none());
-        journal.begin_fault("black hole 1".to_owned(), Hindrance::Brokers(vec![1]));
+        journal.begin_fault("black hole 1".to_owned(), Hindrance::BlackHole(1));
         journal.end_faults(|_, _| true);
         journal.start();
         assert!(journal.copy().unwrap().faults.is_empty());
