@@ -181,6 +181,8 @@ pub struct ReportedBroker {
     pub leads: usize,
     /// Whether its disk is full or has failed.
     pub failed_disk: bool,
+    /// Whether it is in a black hole, also if a scenario has put it there.
+    pub black_hole: bool,
     /// Its active faults, in words.
     pub faults: Vec<String>,
 }

@@ -51,7 +51,7 @@ pub(crate) async fn poll_metadata(app: Arc<App>) {
     }
 }
 
-/// Returns new metadata, or the failure of each address.
+/// Returns new metadata, or the failure of each address. Each text names its address.
 async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, String>> {
     let (version, started_at) = (watch.view().version, Instant::now());
     watch.refresh();
@@ -64,8 +64,7 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
         let have_all_failed = view.connection_failures.len() >= view.cluster.nodes().len();
         if have_all_failed || started_at.elapsed() >= METADATA_TIMEOUT {
             let reason = view.fatal.as_deref().unwrap_or("no answer");
-            let silent =
-                view.cluster.nodes().map(|node| (format!("{}:{}", node.host, node.port), reason.to_owned()));
+            let silent = view.cluster.nodes().map(|node| (node.to_string(), format!("{node}: {reason}")));
             let failed = view
                 .connection_failures
                 .iter()

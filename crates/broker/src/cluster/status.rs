@@ -23,6 +23,8 @@ pub struct BrokerStatus {
     pub leads: usize,
     /// Whether its partitions are offline because its disk is full or broken.
     pub has_failed_disk: bool,
+    /// Whether it is in a [`black_hole`](EmbeddedCluster::black_hole).
+    pub is_in_black_hole: bool,
     /// Descriptions of its active faults.
     pub faults: Vec<String>,
 }
@@ -79,6 +81,7 @@ impl EmbeddedCluster {
             has_failed_disk: brokers
                 .get(id)
                 .is_some_and(|broker| broker.context().replica_manager.is_offline()),
+            is_in_black_hole: self.network.is_black_hole(*id),
             faults: self.faults(*id).unwrap_or_default(),
         };
         self.members.iter().map(status).collect()

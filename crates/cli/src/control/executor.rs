@@ -324,6 +324,7 @@ fn brokers(cluster: &EmbeddedCluster) -> Vec<ReportedBroker> {
         controller: broker.is_controller,
         leads: broker.leads,
         failed_disk: broker.has_failed_disk,
+        black_hole: broker.is_in_black_hole,
         faults: broker.faults,
     });
     brokers.collect()

@@ -89,9 +89,9 @@ function band(all, partition, x) {
 /** The brokers in a circle. Each link is a button that cuts or joins it. @param {{ state: FaultState, send(command: FaultCommand): void }} props */
 export function Network({ state, send }) {
   const active = state.faults.filter((fault) => !fault.ended_at);
-  const nodes = state.brokers.slice(0, MAX_DRAWN_BROKERS).map(({ broker: id, state, faults }, index, { length }) => {
+  const nodes = state.brokers.slice(0, MAX_DRAWN_BROKERS).map(({ broker: id, state, black_hole }, index, { length }) => {
     const angle = (2 * Math.PI * (index - 0.5)) / length;
-    const isSilent = state !== 'running' || faults.some((text) => text.includes('black hole'));
+    const isSilent = state !== 'running' || black_hole;
     return { id, isSilent, x: 110 + 87 * Math.sin(angle), y: (length === 3 ? 60 : 70) - 54 * Math.cos(angle) };
   });
   const link = (from, to) => {

@@ -102,7 +102,7 @@ export function OutageNotice({ isConnected }) {
     <section class="card stack outage">
       <h2 class="bad" role="alert">No broker answers</h2>
       <p class="muted">Tried ${new Intl.ListFormat('en').format(Object.keys(outage.attempts))} for ${span(now() - outage.since)}:</p>
-      <div>${Object.entries(outage.attempts).map(([address, why]) => html`<p class="mono">${why.includes(address) ? why : `${address}: ${why}`}</p>`)}</div>
+      <div>${Object.values(outage.attempts).map((why) => html`<p class="mono">${why}</p>`)}</div>
       <p class="muted">${remaining > 500 && !retry.isBusy ? html`Next try in <b>${span(remaining)}</b>.` : 'Trying now.'} The page goes on by itself.</p>
       <div class="row"><button onClick=${() => retry.run(() => get(api(['cluster'], { refresh: true })))}>Try now</button>${age}</div>
     </section>`;

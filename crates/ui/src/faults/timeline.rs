@@ -155,10 +155,8 @@ fn silent_brokers(cluster: &WatchedCluster) -> Vec<i32> {
             }
             // The faults of a scenario show only in the states of the brokers.
             Command::Play { .. } => {
-                let away = cluster.brokers.iter().filter(|broker| {
-                    broker.state != "running"
-                        || broker.faults.iter().any(|fault| fault.contains("black hole"))
-                });
+                let away =
+                    cluster.brokers.iter().filter(|broker| broker.state != "running" || broker.black_hole);
                 silent.extend(away.map(|broker| broker.broker));
             }
             _ => {}
