@@ -27,7 +27,7 @@ pub enum ErrorKind {
     NoSchema,
     /// The data is cut, or does not fit its schema.
     InvalidRecord,
-    /// The schema has rules, or its format needs a feature of this crate.
+    /// The schema has rules, or a keyword or pattern that the validator cannot use, or its format needs a feature of this crate.
     Unsupported,
     /// The registry has refused the request for another reason, such as its mode.
     Refused,
@@ -43,6 +43,8 @@ struct Details {
     text: String,
     /// The path that is not yet part of the text, such as `.items[2].price`.
     path: String,
+    /// Whether a server has responded, but not as a registry does.
+    is_foreign_response: bool,
 }
 
 impl Error {
@@ -52,7 +54,18 @@ impl Error {
     #[cold]
     pub(crate) fn new(kind: ErrorKind, text: impl Display) -> Self {
         let text = format!("{:.*}", Self::TEXT_CHARS_MAX, text.to_string());
-        Self(Box::new(Details { kind, text, path: String::new() }))
+        Self(Box::new(Details { kind, text, path: String::new(), is_foreign_response: false }))
+    }
+
+    /// The error of a response that is not that of a registry. It comes from a proxy, a wrong URL, or a path that the registry lacks.
+    pub(crate) fn foreign_response(text: impl Display) -> Self {
+        let mut error = Self::new(ErrorKind::Unavailable, text);
+        error.0.is_foreign_response = true;
+        error
+    }
+
+    pub(crate) fn is_foreign_response(&self) -> bool {
+        self.0.is_foreign_response
     }
 
     pub(crate) fn config(text: impl Display) -> Self {
@@ -80,7 +93,9 @@ impl Error {
     /// Puts the object or the step before the text.
     #[cold]
     pub(crate) fn context(self, context: impl Display) -> Self {
-        Self::new(self.0.kind, format_args!("{context}: {self}"))
+        let mut error = Self::new(self.0.kind, format_args!("{context}: {self}"));
+        error.0.is_foreign_response = self.0.is_foreign_response;
+        error
     }
 
     pub(crate) fn with_kind(mut self, kind: ErrorKind) -> Self {

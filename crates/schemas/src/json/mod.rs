@@ -4,7 +4,7 @@ mod graph;
 
 use std::sync::OnceLock;
 
-use boon::{Compiler, Draft, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError};
+use boon::{CompileError, Compiler, Draft, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use url::Url;
@@ -79,17 +79,14 @@ impl JsonSchema {
             ));
         }
         check_patterns(&self.graph.patterns)?;
-        let invalid = |error: boon::CompileError| {
-            Error::invalid_schema(format!("{error:#}").replace(ROOT_URL, "").replace('\n', ";"))
-        };
         let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
         // Confluent's default.
         compiler.set_default_draft(Draft::V7);
         for (url, document) in documents(&self.root, &self.references)? {
-            compiler.add_resource(url.as_str(), document.clone()).map_err(invalid)?;
+            compiler.add_resource(url.as_str(), document.clone()).map_err(|error| compile_error(&error))?;
         }
-        let index = compiler.compile(ROOT_URL, &mut schemas).map_err(invalid)?;
+        let index = compiler.compile(ROOT_URL, &mut schemas).map_err(|error| compile_error(&error))?;
         Ok((schemas, index))
     }
 
@@ -190,6 +187,23 @@ pub(crate) fn append_compact(json: &[u8], out: &mut Vec<u8>) {
     }));
 }
 
+/// A pattern that the library refuses may be valid in other languages, so it makes a schema unsupported, not invalid.
+fn compile_error(error: &CompileError) -> Error {
+    let is_unsupported = match error {
+        // The library reports an unusable `pattern` as a bug of its own.
+        CompileError::InvalidRegex { .. } | CompileError::Bug(_) => true,
+        CompileError::ValidationError { src, .. } => has_refused_pattern(src),
+        _ => false,
+    };
+    let kind = if is_unsupported { ErrorKind::Unsupported } else { ErrorKind::InvalidSchema };
+    Error::new(kind, format!("{error:#}").replace(ROOT_URL, "").replace('\n', ";"))
+}
+
+fn has_refused_pattern(error: &ValidationError<'_, '_>) -> bool {
+    matches!(error.kind, boon::ErrorKind::Format { want: "regex", .. })
+        || error.causes.iter().any(has_refused_pattern)
+}
+
 fn check_patterns(patterns: &[String]) -> Result<()> {
     let mut bytes = 0;
     for pattern in patterns {
@@ -208,9 +222,10 @@ fn check_patterns(patterns: &[String]) -> Result<()> {
         let fits = |limit: &usize| regex::RegexBuilder::new(&ascii).size_limit(*limit).build().is_ok();
         bytes += [1 << 14, 1 << 17, 1 << 20, 1 << 23].into_iter().find(fits).unwrap_or(PATTERN_BYTES_MAX + 1);
         if bytes > PATTERN_BYTES_MAX {
-            return Err(Error::invalid_schema(format_args!(
-                "its patterns are too large, or invalid: `{pattern}`"
-            )));
+            return Err(Error::new(
+                ErrorKind::Unsupported,
+                format_args!("its patterns are too large, or invalid: `{pattern}`"),
+            ));
         }
     }
     Ok(())
@@ -233,4 +248,24 @@ fn mismatch(error: &ValidationError<'_, '_>) -> Error {
             boon::InstanceToken::Item(index) => error.in_item(*index),
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The registry for tests accepts unsupported schemas, and refuses invalid ones.
+    #[test]
+    fn only_an_unusable_pattern_makes_a_schema_unsupported() {
+        for (text, kind) in [
+            (r#"{"pattern": "^(?!a)"}"#, ErrorKind::Unsupported),
+            (r#"{"pattern": "\\a"}"#, ErrorKind::Unsupported),
+            (r#"{"patternProperties": {"\\a": {}}}"#, ErrorKind::Unsupported),
+            (r#"{"pattern": "(a{1000}){10000}"}"#, ErrorKind::Unsupported),
+            (r#"{"properties": {"regex": {"type": "text"}}}"#, ErrorKind::InvalidSchema),
+        ] {
+            let error = JsonSchema::parse(text, &[]).and_then(|schema| schema.check()).unwrap_err();
+            assert_eq!(error.kind(), kind, "{text}: {error}");
+        }
+    }
 }

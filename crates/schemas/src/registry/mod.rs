@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use self::cache::{Cache, Weighted};
-use self::rest::{FOREIGN_RESPONSE, Rest};
+use self::rest::Rest;
 pub(crate) use self::settings::{Settings, SubjectStrategy};
 use self::worker::{Worker, stopped};
 use crate::codec::REFERENCES_MAX;
@@ -192,7 +192,7 @@ impl SchemaRegistry {
         };
         let verdict = match ask("").await {
             // Karapace has only the check against a version.
-            Err(error) if error.to_string().contains(FOREIGN_RESPONSE) => ask("/latest").await,
+            Err(error) if error.is_foreign_response() => ask("/latest").await,
             verdict => verdict,
         };
         Ok(match verdict.map_err(in_subject(subject))? {

@@ -20,8 +20,6 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// Each request has its own connection.
 const CONCURRENT_REQUESTS: usize = 16;
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
-/// In the error for a response that the API does not have, such as that for an unknown path.
-pub(super) const FOREIGN_RESPONSE: &str = "but not like a registry";
 
 pub(super) struct Rest {
     servers: Vec<Server>,
@@ -193,8 +191,9 @@ fn interpret<T: DeserializeOwned>(
     let (status, body) = (response.status, response.body.expose());
     let failure = |kind, text: &str| Error::new(kind, format_args!("the schema registry at {server} {text}"));
     let not_a_registry = || {
-        let text = format!("has responded to {path} with HTTP {status}, {FOREIGN_RESPONSE}: check its URL");
-        failure(ErrorKind::Unavailable, &text)
+        Error::foreign_response(format_args!(
+            "the schema registry at {server} has responded to {path} with HTTP {status}, but not like a registry: check its URL"
+        ))
     };
     if (200..300).contains(&status) {
         if !response.is_complete && matches!(body.first(), Some(b'{' | b'[')) {

@@ -74,6 +74,8 @@ impl<T: Serialize + Sync + ?Sized> Serializer<T> for AvroSerializer {
 }
 
 /// The library's text has the whole schema of each record on the path. This keeps the path and the reason.
+///
+/// It has to read the text, because `apache-avro` turns the error of each inner field into a string. Only the wording depends on it.
 #[cold]
 fn mismatch(text: &str) -> Error {
     const FIELD: &str = "Failed to serialize field '";

@@ -61,7 +61,6 @@ impl<'a> Call<'a> {
             && let Err(error) = on_parser_thread(content.format(), || parsed.codec().check())
             // Clients in other languages have the keywords and patterns that our validator lacks.
             && error.kind() != ErrorKind::Unsupported
-            && !["regex", "its patterns"].iter().any(|word| error.to_string().contains(word))
         {
             return Err(error.into());
         }
