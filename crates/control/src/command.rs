@@ -322,10 +322,11 @@ impl Command {
         let mut track = serde_path_to_error::Track::new();
         Self::deserialize(serde_path_to_error::Deserializer::new(nested, &mut track)).map_err(|error| {
             let (path, text) = (track.path(), error.to_string());
-            match text.strip_prefix("unknown variant") {
-                Some(rest) => format!("unknown command{rest}"),
-                None => format!("{path}: {text}"),
+            if path.iter().next().is_some() {
+                return format!("{path}: {text}");
             }
+            // Without a path, the name of the command is wrong. Only serde's text lists the valid names, and it calls them variants.
+            text.replacen("variant", "command", 1)
         })
     }
 
