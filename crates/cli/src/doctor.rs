@@ -6,7 +6,7 @@ use milena::doctor::{Endpoint, Report, Severity, StepKind};
 use crate::args::{DoctorArgs, Global};
 use crate::cluster::Cluster;
 use crate::output::Align::{Left, Right};
-use crate::output::{for_command, node_list, print, printable, table};
+use crate::output::{node_list, print, printable, table};
 use crate::{Outcome, client};
 
 /// Findings are wrapped at this column.
@@ -103,7 +103,7 @@ fn row(endpoint: &Endpoint, report: &Report) -> [String; 8] {
 /// Formats a text to the right of its label.
 fn paragraph(label: &str, text: &str) -> String {
     let (mut lines, mut column) = (format!("{label:LABEL_WIDTH$}"), LABEL_WIDTH);
-    for word in for_command(text.to_owned()).split_whitespace() {
+    for word in text.split_whitespace() {
         let width = 1 + word.chars().count();
         if column > LABEL_WIDTH && column + width > WIDTH {
             lines += &format!("\n{:LABEL_WIDTH$}", "");

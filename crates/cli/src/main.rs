@@ -50,7 +50,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::args::{Cli, Command, Global};
-use crate::output::PrintableStderr;
+use crate::output::{PrintableStderr, for_command};
 use crate::security_warnings::SecurityWarningsOnce;
 
 /// An invalid command line or setting. The exit code is 2, as for errors of the argument parser.
@@ -153,7 +153,7 @@ pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
     let mut text = String::new();
     // That cause is only a mark for the processor.
     let causes = error.chain().filter(|cause| !cause.is::<milena::Unavailable>());
-    for cause in causes.map(|cause| cause.to_string().replace('\n', " ")) {
+    for cause in causes.map(|cause| describe(cause).replace('\n', " ")) {
         if text.is_empty() {
             text = cause;
         } else if !text.ends_with(&cause) {
@@ -161,6 +161,13 @@ pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
         }
     }
     text
+}
+
+fn describe(error: &(dyn Error + 'static)) -> String {
+    match error.downcast_ref() {
+        Some(UsageError(reason)) => describe(&**reason),
+        None => error.downcast_ref().map_or_else(|| error.to_string(), for_command),
+    }
 }
 
 /// Prints a line to standard error, with the name of the command.

@@ -9,6 +9,7 @@ use milena::properties::{self, ClientKind, ConfigProviders};
 use milena_schemas::SchemaRegistry;
 use zeroize::{Zeroize as _, Zeroizing};
 
+use crate::output::for_command;
 use crate::say;
 
 /// Ignoring a setting with such a prefix could make a connection less secure than the file asks for.
@@ -143,7 +144,7 @@ impl SettingsFile {
                     ));
                 }
                 Err(error) if SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) => bail!(error),
-                Err(error) => warn(format!("ignored: {error}")),
+                Err(error) => warn(format!("ignored: {}", for_command(&error))),
             }
         }
         Ok(file)

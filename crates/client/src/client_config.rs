@@ -9,7 +9,7 @@ use milena_core::consumer::group::GroupConfig;
 use milena_core::consumer::share::ShareConfig;
 use milena_security::Secret;
 
-use crate::error::{Error, Result};
+use crate::error::{Advice, Error, Result};
 use crate::properties::ConfigProviders;
 use crate::security::{Sasl, SecuritySettings, Tls};
 use crate::transport::{ChannelBuilder, TcpConnector};
@@ -149,7 +149,10 @@ impl<C: SetByName> Settings<C> {
     /// Returns the settings for the core and for the driver. Reads the certificates.
     pub(crate) fn finish(mut self) -> Result<(C, ChannelBuilder)> {
         self.error.map_or(Ok(()), Err)?;
-        let security = self.security.finish().map_err(Error::config)?;
+        let security = self.security.finish().map_err(|error| {
+            let advice = error.api_advice().map(Advice::Api);
+            Error::config(error).with_advice(advice)
+        })?;
         for (key, value) in security.core_settings() {
             self.config.set_by_name(key, value)?;
         }
@@ -220,8 +223,8 @@ mod tests {
         assert_eq!(consumer("acks", "all"), "`acks` is a setting of producers");
         assert_eq!(
             consumer("group.id", "g"),
-            "`group.id` is a setting of consumers in a group: set it after `.group(id)`, or use \
-             `GroupConsumer::from_properties`"
+            "`group.id` is a setting of consumers in a group. Set it after `.group(id)`, or use \
+             `GroupConsumer::from_properties`."
         );
         let producer = Producer::builder("a:1").set("auto.offset.reset", "earliest").build();
         assert_eq!(error(producer.err()), "`auto.offset.reset` is a setting of consumers");

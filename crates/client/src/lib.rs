@@ -211,6 +211,8 @@ pub use consumer::group::{GroupConsumer, GroupConsumerBuilder};
 pub use consumer::records::{ConsumerRecord, ConsumerRecords};
 pub use consumer::share::{ShareConsumer, ShareConsumerBuilder, ShareRecord};
 pub use consumer::standalone::{Consumer, ConsumerBuilder};
+#[doc(hidden)]
+pub use error::Advice;
 pub use error::{BoxError, Error, ErrorClass, ErrorCode, ErrorKind, Fault, Result};
 pub use milena_core::cluster::TopicPartition;
 pub use milena_core::record::Record;

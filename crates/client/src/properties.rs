@@ -64,7 +64,11 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
             ) => {
                 return Err(error.into());
             }
-            Err(ConfigError::OfOtherClients { .. } | ConfigError::Conflict(_)) => {}
+            Err(
+                ConfigError::OfOtherClients { .. }
+                | ConfigError::StoredByBrokers { .. }
+                | ConfigError::Conflict(_),
+            ) => {}
             _ => clients.push(kind),
         }
     }

@@ -4,6 +4,7 @@
 //! `Error::from_code(code).at(&partition).context("cannot commit")`. The enums on which the core decides, such as `RequestFailure`
 //! and `ProduceError`, have their conversions beside them.
 
+mod advice;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ pub use milena_protocol::Fault;
 use milena_protocol::records::RecordsError;
 use milena_protocol::{DecodeError, ErrorCode};
 
+pub use self::advice::Advice;
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::{Cluster, TopicPartition};
 use crate::config::ConfigError;
@@ -137,6 +139,7 @@ pub enum ErrorClass {
     Configuration,
 }
 
+#[derive(Clone)]
 struct Details {
     kind: ErrorKind,
     fault: Fault,
@@ -149,7 +152,8 @@ struct Details {
     is_abortable: bool,
     maybe_written: bool,
     /// The text of the error, and its source.
-    cause: BoxError,
+    cause: Arc<dyn StdError + Send + Sync>,
+    advice: Option<Advice>,
 }
 
 impl Error {
@@ -252,7 +256,8 @@ impl Error {
             is_fatal: false,
             is_abortable: false,
             maybe_written: false,
-            cause,
+            cause: cause.into(),
+            advice: None,
         }))
     }
 
@@ -319,12 +324,26 @@ impl Error {
 
     /// Puts `context` and a colon before the text.
     pub fn context(self, context: impl fmt::Display) -> Self {
-        let text = format!("{context}: {self}");
-        self.with_text(text)
+        let (text, advice) = (format!("{context}: {}", self.0.cause), self.0.advice);
+        self.with_text(text).with_advice(advice)
     }
 
+    /// Replaces the text and the advice.
     pub fn with_text(self, cause: impl Into<BoxError>) -> Self {
-        self.edit(|details| details.cause = cause.into())
+        self.edit(|details| (details.cause, details.advice) = (cause.into().into(), None))
+    }
+
+    pub fn with_advice(self, advice: impl Into<Option<Advice>>) -> Self {
+        self.edit(|details| details.advice = advice.into())
+    }
+
+    /// Returns the text, followed by the sentence that `words` has for the error's advice.
+    pub fn text_with(&self, words: impl FnOnce(Advice) -> Option<&'static str>) -> String {
+        let text = self.0.cause.to_string();
+        match self.0.advice.and_then(words) {
+            Some(sentence) => format!("{}. {sentence}", text.trim_end_matches('.')),
+            None => text,
+        }
     }
 
     pub fn in_topic(self, topic: &Arc<str>) -> Self {
@@ -370,20 +389,15 @@ impl Error {
 
     /// Changes this error, but not its clones.
     fn edit(mut self, change: impl FnOnce(&mut Details)) -> Self {
-        if Arc::strong_count(&self.0) > 1 {
-            let (topic, cause) = (self.0.topic.clone(), self.clone().into());
-            self.0 = Arc::new(Details { topic, cause, ..*self.0 });
-        }
-        if let Some(details) = Arc::get_mut(&mut self.0) {
-            change(details);
-        }
+        change(Arc::make_mut(&mut self.0));
         self
     }
 }
 
 impl From<ConfigError> for Error {
     fn from(error: ConfigError) -> Self {
-        Self::config(error)
+        let advice = Advice::of_config_error(&error);
+        Self::config(error).with_advice(advice)
     }
 }
 
@@ -402,13 +416,16 @@ impl From<DecodeError> for Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.cause.fmt(f)
+        match self.0.advice {
+            None => self.0.cause.fmt(f),
+            Some(_) => f.pad(&self.text_with(|advice| Some(advice.for_programmer()))),
+        }
     }
 }
 
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}({})", self.0.kind, self.0.cause)
+        write!(f, "{:?}({self})", self.0.kind)
     }
 }
 

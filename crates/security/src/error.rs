@@ -11,22 +11,34 @@ pub type Result<T> = std::result::Result<T, SecurityError>;
 pub struct SecurityError {
     text: String,
     is_retriable: bool,
+    api_advice: Option<&'static str>,
 }
 
 impl SecurityError {
     /// An error that a retry would repeat.
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), is_retriable: false }
+        Self { text: text.into(), is_retriable: false, api_advice: None }
     }
 
     /// An error that may go away, such as a timeout.
     pub fn retriable(text: impl Into<String>) -> Self {
-        Self { text: text.into(), is_retriable: true }
+        Self { is_retriable: true, ..Self::new(text) }
     }
 
     /// Whether a retry may succeed.
     pub fn is_retriable(&self) -> bool {
         self.is_retriable
+    }
+
+    /// Adds a sentence that only a Rust programmer can follow. It is not part of the text: the client's error has it as its advice.
+    #[must_use]
+    pub fn with_api_advice(self, sentence: &'static str) -> Self {
+        Self { api_advice: Some(sentence), ..self }
+    }
+
+    /// Returns the sentence of [`with_api_advice`](Self::with_api_advice).
+    pub fn api_advice(&self) -> Option<&'static str> {
+        self.api_advice
     }
 
     /// Puts the name of the setting, file or step before the text.

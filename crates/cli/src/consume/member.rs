@@ -20,7 +20,7 @@ use crate::args::{ConsumeArgs, Global};
 use crate::client::{self, Scope, topic_error};
 use crate::cluster::Cluster;
 use crate::offsets::Offsets;
-use crate::output::partition_list;
+use crate::output::{for_command, partition_list};
 use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
@@ -365,6 +365,6 @@ pub(super) fn tolerate(error: milena::Error) -> milena::Result<()> {
     if !is_temporary {
         return Err(error);
     }
-    say(&error.to_string());
+    say(&for_command(&error));
     Ok(())
 }

@@ -15,6 +15,7 @@ use crate::args::ConsumeArgs;
 use crate::client::{self, topic_error};
 use crate::cluster::Cluster;
 use crate::offsets::Offsets;
+use crate::output::for_command;
 use crate::{Outcome, say};
 
 /// After this time without records, `-e` checks whether the logs end earlier than expected.
@@ -67,7 +68,7 @@ pub(super) async fn consume(
                     error.topic().zip(error.partition()).filter(|_| error.kind() != ErrorKind::UnknownTopic);
                 let Some((topic, partition)) = failed else { return Err(error.into()) };
                 // Continue with the other partitions.
-                say(&error.to_string());
+                say(&for_command(&error));
                 ends.remove(&TopicPartition::new(topic, partition));
                 outcome = Outcome::Failed;
             }

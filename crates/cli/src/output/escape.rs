@@ -2,19 +2,17 @@
 
 use std::io;
 
-use super::advice::for_command;
-
 /// Replaces control characters. The text of a broker or of another client could otherwise send commands to the terminal.
 pub(crate) fn printable(text: &str) -> String {
     text.replace(|c: char| c.is_control() && c != '\n', "?")
 }
 
-/// Standard error, for [`printable`] text only, and with advice [`for_command`]. Each write must have whole lines.
+/// Standard error, for [`printable`] text only. Each write must have whole characters.
 pub(crate) struct PrintableStderr;
 
 impl io::Write for PrintableStderr {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let text = for_command(printable(&String::from_utf8_lossy(bytes)));
+        let text = printable(&String::from_utf8_lossy(bytes));
         io::stderr().write_all(text.as_bytes()).map(|()| bytes.len())
     }
 

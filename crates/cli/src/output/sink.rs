@@ -4,7 +4,6 @@ use std::io::{self, BufWriter, Stdout, Write};
 
 use serde_json::Value;
 
-use super::advice::for_command;
 use crate::Outcome;
 
 /// The size of the buffer.
@@ -51,7 +50,7 @@ impl<W: Write> Sink<W> {
 /// Prints the result of a command.
 pub(crate) fn print(text: &str) -> anyhow::Result<Outcome> {
     let mut out = Sink::stdout();
-    out.print(|out| out.write_all(for_command(text.to_owned()).as_bytes()))?;
+    out.print(|out| out.write_all(text.as_bytes()))?;
     out.flush()?;
     Ok(Outcome::Done)
 }

@@ -186,11 +186,11 @@ fn directory_of_another_program_is_not_changed() {
 fn advice_names_options_instead_of_rust() {
     let sandbox = Sandbox::new();
     for (setting, advice) in [
-        ("session.timeout.ms=1", "consumers in a group (`milena consume -g GROUP`)"),
+        ("session.timeout.ms=1", "consumers in a group. Use it with `milena consume -g GROUP`."),
         ("ssl.key.location=x", "Put key and chain into one file."),
         ("enable.partition.eof=true", "Use `milena consume -e`."),
     ] {
         let error = sandbox.run(&["produce", "t", "-X", setting]).error(2);
-        assert!(error.contains(advice), "{error}");
+        assert!(error.trim_end().ends_with(advice), "{error}");
     }
 }

@@ -13,7 +13,7 @@ use super::{Partitioner, ProducerInterceptor};
 use crate::client_config::{ClientConfig, Settings};
 use crate::clock::Clock;
 use crate::driver;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Advice, Error, Result};
 use crate::transport::{ChannelBuilder, Connector};
 
 /// Collects the settings of a [`Producer`]: by methods, or by their Kafka names with [`set`](Self::set).
@@ -125,8 +125,8 @@ impl<P: From<Producer>> ProducerBuilder<P> {
     /// A setting is invalid, settings contradict each other, or the system cannot start a thread.
     pub fn build(self) -> Result<P> {
         if self.settings.config.transactional_id.is_some() {
-            let text = "`transactional.id` needs a TransactionalProducer: use `transactional`, or `TransactionalProducer::from_properties`";
-            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+            let text = "`transactional.id` needs a transactional producer";
+            return Err(Error::config(text).with_advice(Advice::UseTransactions));
         }
         self.start().map(P::from)
     }

@@ -90,8 +90,8 @@ impl Drop for Closer {
         if records > 0 && self.shared.transactions().is_none() && !self.shared.client().is_closing() {
             tracing::warn!(
                 records,
-                "a producer was dropped with unsent records: they are lost if the process ends now. Call \
-                 `Producer::close` to wait for them"
+                "a producer was dropped with unsent records: they are lost if the process ends now. Close \
+                 the producer to wait for them"
             );
         }
         self.shared.begin_close(self.clock.now() + self.shared.config().delivery_timeout);

@@ -47,7 +47,7 @@ impl AwsCredentials {
 #[cfg(not(feature = "aws-config"))]
 async fn load_default() -> Result<AwsCredentials, BoxError> {
     let (Some(id), Some(key)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) else {
-        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or build with the feature `aws-config` for profiles and roles".into());
+        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or build Milena with `--features aws-config` for profiles and roles".into());
     };
     let session_token = variable("AWS_SESSION_TOKEN").map(Secret::new);
     Ok(AwsCredentials(AwsKeys { session_token, ..AwsCredentials::new(id, key).0 }))
@@ -103,7 +103,10 @@ pub(super) fn msk_tokens(
     let region = region
         .or_else(|| bootstrap.split(',').find_map(region_of_broker).map(str::to_owned))
         .or_else(|| ["AWS_REGION", "AWS_DEFAULT_REGION"].into_iter().find_map(variable))
-        .ok_or_else(|| SecurityError::new("bootstrap.servers does not contain the AWS region: set AWS_REGION, or use `Sasl::aws_msk_iam_in`"))?;
+        .ok_or_else(|| {
+            SecurityError::new("bootstrap.servers does not contain the AWS region: set AWS_REGION")
+                .with_api_advice("Or use `Sasl::aws_msk_iam_in`.")
+        })?;
     Ok(AnyProvider::new((credentials, region), |source| async move {
         let (credentials, region) = &*source;
         credentials.fetch().await?.0.msk_token(region, SystemTime::now()).map(Token::of)

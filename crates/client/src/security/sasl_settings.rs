@@ -159,5 +159,7 @@ fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<
 
 #[cfg(not(feature = "gssapi"))]
 fn kerberos(_service: Option<&str>, _options: &mut JaasOptions) -> SecurityResult<Sasl> {
-    Err(SecurityError::new("GSSAPI needs the feature `gssapi`. For another mechanism, set sasl.mechanism"))
+    Err(SecurityError::new(
+        "GSSAPI is not in this build: build Milena with `--features gssapi`. For another mechanism, set sasl.mechanism",
+    ))
 }

@@ -54,12 +54,10 @@ impl CatalogEntry {
         let describe = |client| match client {
             "producer" => "producers",
             "consumer" => "consumers",
-            "group" => {
-                "consumers in a group: set it after `.group(id)`, or use `GroupConsumer::from_properties`"
-            }
-            "share" => "share consumers: set it after `.share_group(id)`",
+            "group" => "consumers in a group",
+            "share" => "share consumers",
             "admin" => "admin clients",
-            _ => "the builders of all clients",
+            _ => "all clients",
         };
         self.clients.split(',').map(describe).collect::<Vec<_>>().join(" and ")
     }
@@ -98,7 +96,7 @@ pub(crate) fn check_setting(
     };
     let key = name.to_owned();
     if name == "partitioner.class" {
-        let advice = "The client cannot load Java classes. Leave it out for Kafka's default, or use `ProducerBuilder::partitioner`.";
+        let advice = "The client cannot load Java classes. Leave it out for Kafka's default.";
         return Err(ConfigError::Unsupported { key, value: value.to_owned(), advice });
     }
     if name == "bootstrap.servers" {

@@ -47,6 +47,14 @@ pub enum ConfigError {
         /// Which clients have it.
         clients: String,
     },
+    /// The setting belongs to a share group, not to its consumers.
+    #[error(
+        "`{key}` is not a setting of share consumers: the brokers store it for the group; use `milena configs alter -g GROUP`"
+    )]
+    StoredByBrokers {
+        /// The key as given.
+        key: String,
+    },
     /// The value is not valid for this setting.
     #[error("`{key}={value}`: expected {expected}")]
     Invalid {

@@ -64,13 +64,21 @@ fn settings_03_document_is_generated_from_the_catalog() {
     }
 }
 
+fn with_advice(name: &str, note: &str) -> String {
+    match crate::error::Advice::instead_of_setting(name) {
+        Some(advice) => format!("{note} {}", advice.for_programmer()),
+        None => note.to_owned(),
+    }
+}
+
 fn tables() -> String {
     let with = |support| CatalogEntry::all().filter(move |entry| entry.support == support);
-    let accepted = with(Support::Accepted).map(|entry| [code(entry.name), entry.note.to_owned()]);
-    let refused =
-        with(Support::Refused).map(|entry| [code(entry.name), code(entry.default), entry.note.to_owned()]);
+    let accepted =
+        with(Support::Accepted).map(|entry| [code(entry.name), with_advice(entry.name, entry.note)]);
+    let refused = with(Support::Refused)
+        .map(|entry| [code(entry.name), code(entry.default), with_advice(entry.name, entry.note)]);
     let librdkafka = catalog::librdkafka_settings()
-        .map(|[name, in_kafka, advice]| [code(name), code(in_kafka), advice.to_owned()]);
+        .map(|[name, in_kafka, advice]| [code(name), code(in_kafka), with_advice(name, advice)]);
     [
         working::<ClientConfig>("All clients", "all"),
         working::<ProducerConfig>("Producer", "producer"),

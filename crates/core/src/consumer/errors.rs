@@ -6,7 +6,7 @@ use std::time::Duration;
 use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::{Cluster, TopicPartition};
-use crate::error::{Error, ErrorKind, Fault};
+use crate::error::{Advice, Error, ErrorKind, Fault};
 use crate::network::RequestFailure;
 
 /// A broker returned this error for the partition.
@@ -39,10 +39,13 @@ pub(crate) fn out_of_range(partition: &TopicPartition, offset: i64, range: Optio
 /// The new leader lacks records that were read (KIP-320), and auto.offset.reset is `none`.
 pub(crate) fn log_truncated(partition: &TopicPartition, position: i64, diverging_offset: i64) -> Error {
     let text = format!(
-        "{partition}: the log was truncated to offset {diverging_offset}, below the position {position}. Seek to continue, or set \
+        "{partition}: the log was truncated to offset {diverging_offset}, below the position {position}. To continue, set \
          auto.offset.reset"
     );
-    Error::new(ErrorKind::LogTruncated, Fault::Peer, text).at(partition).at_offset(diverging_offset)
+    Error::new(ErrorKind::LogTruncated, Fault::Peer, text)
+        .at(partition)
+        .at_offset(diverging_offset)
+        .with_advice(Advice::Seek)
 }
 
 /// The topic was not created within `milena.missing.topic.timeout.ms`.
@@ -61,10 +64,9 @@ pub(crate) fn topic_recreated(partition: &TopicPartition) -> Error {
 
 pub(crate) fn nothing_committed(partition: &TopicPartition, group: &str) -> Error {
     let text = format!(
-        "group `{group}` has committed no offset of {partition}, and auto.offset.reset is `none`: seek, or set it to `earliest` or \
-         `latest`"
+        "group `{group}` has committed no offset of {partition}, and auto.offset.reset is `none`: set it to `earliest` or `latest`"
     );
-    Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition)
+    Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition).with_advice(Advice::Seek)
 }
 
 /// The coordinator does not return the offset at which a partition starts.

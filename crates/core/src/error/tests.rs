@@ -248,3 +248,13 @@ fn change_of_an_error_leaves_its_clones_alone() {
     assert_eq!((original.offset(), changed.offset()), (None, Some(7)));
     assert_eq!((changed.code(), changed.to_string()), (original.code(), original.to_string()));
 }
+
+#[test]
+fn advice_stays_a_value_in_a_changed_clone() {
+    let original = Error::config("the log was truncated").with_advice(super::Advice::KeepLocks);
+    let changed = original.clone().fatal(true).context("t-3");
+    assert_eq!(changed.to_string(), "t-3: the log was truncated. Or use `keep_locked`.");
+    assert_eq!(changed.text_with(|_| Some("Read faster.")), "t-3: the log was truncated. Read faster.");
+    assert_eq!(changed.text_with(|_| None), "t-3: the log was truncated");
+    assert!(!original.is_fatal());
+}

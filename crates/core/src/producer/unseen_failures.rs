@@ -123,7 +123,7 @@ impl UnseenFailures {
 impl TopicFailures {
     fn warn(&mut self, topic: &str) {
         let (records, error) = (std::mem::take(&mut self.records), &self.last_error);
-        tracing::warn!(topic, records, %error, "records were not delivered, and no caller awaited their `Delivery`");
+        tracing::warn!(topic, records, %error, "records were not delivered, and no caller awaited their delivery");
     }
 }
 

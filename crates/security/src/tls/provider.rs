@@ -41,7 +41,7 @@ fn first_supported(providers: &[fn() -> Option<CryptoProvider>]) -> Result<Crypt
     providers.iter().find_map(|provider| provider()).ok_or_else(|| {
         SecurityError::new(
             "TLS in the default build needs x86_64 with AES, PCLMULQDQ, AVX2, BMI and ADX, or aarch64 with AES, PMULL \
-             and SHA2: for this CPU, build with the feature `aws-lc-rs`",
+             and SHA2: for this CPU, build Milena with `--features aws-lc-rs`",
         )
     })
 }
@@ -124,9 +124,7 @@ mod tests {
     #[test]
     fn security_02_unsupported_cpu_needs_another_provider() {
         let unsupported = || None;
-        assert!(
-            first_supported(&[unsupported]).unwrap_err().to_string().ends_with("the feature `aws-lc-rs`")
-        );
+        assert!(first_supported(&[unsupported]).unwrap_err().to_string().ends_with("`--features aws-lc-rs`"));
         assert!(first_supported(&[unsupported, PROVIDERS[0]]).is_ok());
     }
 }

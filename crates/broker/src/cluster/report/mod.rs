@@ -102,7 +102,8 @@ impl ReportRequest<'_> {
         }
         // The journal first: the logs must not be older than its last append.
         let Some(journal) = cluster.journal.copy() else {
-            let gap = "the journal is off: call start_journal or play before the clients work".to_owned();
+            let gap = "the journal is off: start the journal, or play a scenario, before the clients work"
+                .to_owned();
             return Ok(derive_report(&Facts::default(), vec![gap]));
         };
         let unacknowledged = journal.events.iter().filter_map(|event| match &event.deed {

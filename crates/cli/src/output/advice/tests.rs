@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use super::{REPLACEMENTS, for_command};
-
 /// The crates whose texts the command prints.
 const LIBRARIES: [&str; 10] = [
     "broker",
@@ -25,6 +23,8 @@ const APIS: [&str; 2] = ["client", "schemas"];
 
 /// A part of a path or of a text, for the texts that cannot reach a user of the command.
 const OUT_OF_REACH: &[&str] = &[
+    // The command has its own words for these.
+    "core/src/error/advice.rs",
     // The command does not use these parts.
     "client/src/processor/",
     "client/src/producer/transact_session.rs",
@@ -93,7 +93,10 @@ fn literals(code: &str) -> Vec<String> {
                 while !from.as_bytes()[end..].starts_with(quote.as_bytes()) {
                     end += if from.as_bytes()[end] == b'\\' && !is_raw { 2 } else { 1 };
                 }
-                if !["must_use = ", "reason = ", ".expect("].iter().any(|start| before.ends_with(start)) {
+                if !["must_use = ", "reason = ", ".expect(", ".with_api_advice("]
+                    .iter()
+                    .any(|start| before.trim_end().ends_with(start.trim_end()))
+                {
                     let mut lines = from[1..end].split("\\\n");
                     let first = lines.next().unwrap().to_owned();
                     found.push(lines.fold(first, |text, line| text + line.trim_start()));
@@ -112,10 +115,14 @@ fn messages() -> Vec<(String, String)> {
     let mut messages = Vec::new();
     for (path, content) in LIBRARIES.into_iter().flat_map(sources) {
         let texts = if path.ends_with(".tsv") {
-            // Only the book shows the note of a setting that works.
+            // Only the book shows the note of a setting that works, or of one of TLS and SASL.
+            let is_security =
+                |row: &str| ["security.", "ssl.", "sasl."].iter().any(|prefix| row.starts_with(prefix));
             content
                 .lines()
-                .filter(|row| !row.contains("\tworks\t"))
+                .filter(|row| {
+                    !(path.ends_with("catalog.tsv") && (row.contains("\tworks\t") || is_security(row)))
+                })
                 .map(|row| row.replace('\t', " "))
                 .collect()
         } else {
@@ -171,15 +178,15 @@ fn no_text_of_a_library_speaks_rust_in_the_command() {
     let mut found = messages();
     found.retain(|(path, text)| {
         !OUT_OF_REACH.iter().any(|part| path.contains(part) || text.contains(part))
-            && speaks_rust(&for_command(text.clone()), &names)
+            && speaks_rust(text, &names)
     });
-    assert!(found.is_empty(), "add each to REPLACEMENTS, or to OUT_OF_REACH: {found:#?}");
+    assert!(found.is_empty(), "move each into an `Advice`, or add it to OUT_OF_REACH: {found:#?}");
 }
 
 #[test]
 fn each_row_matches_a_text_of_a_library() {
     let messages = messages();
-    let parts = REPLACEMENTS.iter().map(|(part, _)| part).chain(OUT_OF_REACH);
+    let parts = OUT_OF_REACH.iter();
     let is_used = |part: &str| messages.iter().any(|(path, text)| path.contains(part) || text.contains(part));
     assert_eq!(parts.filter(|part| !is_used(part)).collect::<Vec<_>>(), [&""; 0]);
 }

@@ -54,8 +54,9 @@ pub(super) fn provider(
 ) -> SecurityResult<AnyProvider<Token>> {
     let url = values.text(ENDPOINT_URL).ok_or_else(|| {
         SecurityError::new(format!(
-            "OAUTHBEARER needs {ENDPOINT_URL} or `Sasl::oauthbearer`. Unsecured tokens come only from `Token::unsecured_for_tests`"
+            "OAUTHBEARER needs {ENDPOINT_URL}: the URL of a token endpoint, or `file:PATH` for a file with a token"
         ))
+        .with_api_advice("Or use `Sasl::oauthbearer`. Unsecured tokens come only from `Token::unsecured_for_tests`.")
     })?;
     #[cfg(feature = "oidc")]
     return token_endpoint::provider(url, values, options);

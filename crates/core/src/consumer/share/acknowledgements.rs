@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 
 use super::locked_record::{AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage};
 use crate::cluster::TopicPartition;
-use crate::error::{Error, ErrorKind};
+use crate::error::{Advice, Error, ErrorKind};
 use crate::network::RequestFailure;
 use crate::time::Instant;
 
@@ -33,19 +33,21 @@ impl UnconfirmedOffsets {
         let Self { error, offsets } = self;
         let first = offsets.iter().map(|range| *range.start()).min().unwrap_or_default();
         let last = offsets.iter().map(|range| *range.end()).max().unwrap_or_default();
-        let advice = match error.code() {
-            Some(ErrorCode::INVALID_RECORD_STATE) => {
-                ". If the lock is too short, use `keep_locked`, or raise the group's `share.record.lock.duration.ms`"
-            }
-            _ => "",
+        let (remedy, advice) = match error.code() {
+            Some(ErrorCode::INVALID_RECORD_STATE) => (
+                ". If the lock is too short, raise the group's `share.record.lock.duration.ms`",
+                Some(Advice::KeepLocks),
+            ),
+            _ => ("", None),
         };
         let text = format!(
-            "acknowledgements of {partition} have failed, so records from offset {first} to {last} may be processed twice: {error}{advice}"
+            "acknowledgements of {partition} have failed, so records from offset {first} to {last} may be processed twice: {error}{remedy}"
         );
         Error::new(ErrorKind::CommitFailed, error.fault(), text)
             .with_code(error.code())
             .at(partition)
             .at_offset(first)
+            .with_advice(advice)
     }
 }
 

@@ -121,7 +121,7 @@ impl ShareBuffer {
             if now >= next.period.deadline() {
                 tracing::warn!(
                     partition = %next.source.partition,
-                    "the locks of fetched records have ended before a poll; poll more often, or set `share.acquire.mode=record_limit`"
+                    "the locks of fetched records have ended before they were read; read records faster, or set `share.acquire.mode=record_limit`"
                 );
             } else if next.source.loss.get().is_none() {
                 count += next.count;

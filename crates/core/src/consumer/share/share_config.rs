@@ -68,7 +68,7 @@ impl ShareConfig {
     /// Refuses the settings that only other consumers have.
     ///
     /// # Errors
-    /// [`ConfigError::Conflict`] names the setting, and what to do instead.
+    /// The error names the setting, and what to do instead.
     pub fn check_name(key: &str) -> Result<(), ConfigError> {
         let advice = match key {
             "auto.offset.reset" | "isolation.level" | "session.timeout.ms" | "heartbeat.interval.ms" => {
@@ -80,7 +80,7 @@ impl ShareConfig {
             | "share.heartbeat.interval.ms"
             | "share.record.lock.duration.ms"
             | "share.delivery.count.limit" => {
-                "the brokers store it for the group; use `milena configs alter -g GROUP`, or `Admin::incremental_alter_configs`"
+                return Err(ConfigError::StoredByBrokers { key: key.to_owned() });
             }
             "enable.auto.commit" | "auto.commit.interval.ms" => "use `share.acknowledgement.mode`",
             "group.instance.id"

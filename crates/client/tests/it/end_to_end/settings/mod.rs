@@ -56,7 +56,7 @@ fn settings_01_each_one_works_or_is_accepted_or_refused() {
         let error = build(client, &[(name, "?")]).err().unwrap_or_default();
         let is_as_listed = match entry.support {
             Support::Refused if is_security_setting(name) => error.contains("leave it out"),
-            Support::Refused => error.ends_with(entry.note),
+            Support::Refused => error.contains(entry.note),
             Support::Accepted => error.is_empty() || error.starts_with(&format!("`{name}=?`")),
             // The client reads most settings of a login only for their mechanism.
             Support::Works if is_security_setting(name) || ["string", "list"].contains(&kind) => {
