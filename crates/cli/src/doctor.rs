@@ -28,12 +28,13 @@ pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Ou
     Ok(if report.has_fault() { Outcome::Failed } else { Outcome::Done })
 }
 
-/// Whether a command has failed because it could not connect or log in.
+/// Whether a command has failed because it could not connect or log in, or got no response in time.
 pub(crate) fn can_explain(error: &anyhow::Error) -> bool {
-    error.chain().any(|cause| match cause.downcast_ref().map(milena::Error::kind) {
-        Some(ErrorKind::Unreachable | ErrorKind::NotAuthenticated) => true,
-        // Some commands keep only the text of the client's error.
-        _ => cause.to_string().contains(": cannot connect to "),
+    error.chain().filter_map(|cause| cause.downcast_ref::<milena::Error>()).any(|error| match error.kind() {
+        ErrorKind::Unreachable | ErrorKind::NotAuthenticated => true,
+        // With an error code, a broker has responded and has named the cause.
+        ErrorKind::Timeout => error.code().is_none(),
+        _ => false,
     })
 }
 

@@ -4,8 +4,8 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
-use milena::Admin;
 use milena::metadata::{Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport};
+use milena::{Admin, ErrorKind, Fault};
 use serde_json::{Value, json};
 
 use crate::Outcome;
@@ -45,7 +45,9 @@ async fn show(admin: &Admin, args: &MetadataArgs, metadata_timeout: Duration) ->
     let view = tokio::time::timeout(metadata_timeout, metadata.changed(0)).await.map_err(|_| {
         let failure = metadata.view().last_failure.clone();
         let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
-        anyhow!("no broker has returned metadata within {} ms{cause}", metadata_timeout.as_millis())
+        let text =
+            format!("no broker has returned metadata within {} ms{cause}", metadata_timeout.as_millis());
+        milena::Error::new(ErrorKind::Unreachable, Fault::Peer, text)
     })?;
     if let Some(missing) = args.topics.iter().find(|topic| view.cluster.topic(topic).is_none()) {
         return Err(anyhow!("there is no topic {missing}. `milena topics list` shows the existing ones"));

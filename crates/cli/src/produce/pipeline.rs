@@ -265,7 +265,7 @@ impl<'a> Pipeline<'a> {
                 let hint = "create the topic with as many partitions as the records come from, or let their keys decide with `-p any`";
                 return Err(Halt::Failed(anyhow!("{name}:{number}: {error}; {hint}")));
             }
-            Err(error) => return Err(Halt::Failed(anyhow!("{name}:{number}: {error}"))),
+            Err(error) => return Err(Halt::Failed(anyhow!(error).context(format!("{name}:{number}")))),
         }
         Ok(())
     }

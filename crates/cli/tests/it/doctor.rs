@@ -54,6 +54,7 @@ fn command_that_cannot_connect_points_to_the_doctor() {
         format!("topics list -b {refusing} -X default.api.timeout.ms=200"),
         format!("consume -t t -b {refusing} -X default.api.timeout.ms=200"),
         format!("produce -t t -b {refusing} -X max.block.ms=200"),
+        format!("metadata -b {refusing} -X default.api.timeout.ms=200"),
         format!("topics list -b {plain} {login}"),
         format!("consume -g g -t t -b {plain} {login}"),
         format!("produce -t t -b {plain} {login}"),
