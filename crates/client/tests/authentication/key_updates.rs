@@ -1,11 +1,13 @@
 //! A peer that changes its TLS 1.3 key many times in a row, as Java does. rustls closes such a connection.
 
 use std::io;
+use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use milena::consumer::StartAt;
 use milena::{ClientConfig, Consumer, Producer, Record, TopicPartition};
+use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ApiKey;
 use milena_security::tls::SslSettings;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -29,7 +31,7 @@ async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>
 /// Starts a broker behind a proxy that adds TLS, and sends too many key updates before every second response of `api`.
 ///
 /// The broker has handled the request by then, so the client loses the response to a request that has succeeded.
-async fn start_broker_that_updates_keys(api: ApiKey) -> (TestBroker, ClientConfig) {
+async fn start_broker_that_updates_keys(folder: &Path, api: ApiKey) -> (Broker, ClientConfig) {
     let broker_address = Arc::new(OnceLock::<String>::new());
     let shared = (tls_acceptor(), Arc::clone(&broker_address), Arc::new(AtomicUsize::new(0)));
     let proxy_address = serve(move |socket| {
@@ -53,11 +55,11 @@ async fn start_broker_that_updates_keys(api: ApiKey) -> (TestBroker, ClientConfi
         }
     })
     .await;
-    let advertised = format!("PLAINTEXT://{proxy_address}");
-    let broker =
-        TestBroker::start(&[("listeners", "PLAINTEXT://127.0.0.1:0"), ("advertised.listeners", &advertised)])
-            .await;
-    broker_address.set(broker.address_of("PLAINTEXT")).unwrap();
+    let mut config = BrokerConfig::new(folder);
+    config.set("listeners", "PLAINTEXT://127.0.0.1:0").unwrap();
+    config.set("advertised.listeners", &format!("PLAINTEXT://{proxy_address}")).unwrap();
+    let broker = Broker::start(config).await.unwrap();
+    broker_address.set(broker.listener_address("PLAINTEXT").unwrap().to_string()).unwrap();
     (broker, ClientConfig::new(proxy_address).tls(trust()))
 }
 
@@ -72,7 +74,8 @@ async fn write_numbers(producer: &Producer) {
 
 #[tokio::test]
 async fn security_61_idempotent_producer_reconnects_and_writes_each_record_once() {
-    let (_broker, config) = start_broker_that_updates_keys(ApiKey::Produce).await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_broker, config) = start_broker_that_updates_keys(folder.path(), ApiKey::Produce).await;
     let producer = Producer::builder(&config).build().unwrap();
     write_numbers(&producer).await;
     let metrics = producer.metrics();
@@ -82,7 +85,8 @@ async fn security_61_idempotent_producer_reconnects_and_writes_each_record_once(
 
 #[tokio::test]
 async fn security_61_consumer_reconnects_and_reads_each_record_once() {
-    let (_broker, config) = start_broker_that_updates_keys(ApiKey::Fetch).await;
+    let folder = tempfile::tempdir().unwrap();
+    let (_broker, config) = start_broker_that_updates_keys(folder.path(), ApiKey::Fetch).await;
     write_numbers(&Producer::builder(&config).build().unwrap()).await;
     // With this limit, each response has one batch.
     let mut consumer = Consumer::builder(&config).set("max.partition.fetch.bytes", "1").build().unwrap();
