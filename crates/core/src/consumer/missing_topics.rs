@@ -31,11 +31,15 @@ impl MissingTopics {
 
     /// Removes and returns the topics that were missing for `timeout`. The last response must also say that the topic is missing: a broker
     /// may not know all topics for a moment after its restart.
+    ///
+    /// The response that starts the wait never ends it, even if `timeout` is zero. So each error needs a new response, and the backoff of
+    /// the metadata refresh limits how often it repeats. Otherwise an application that seeks after each error would spin.
     pub(super) fn take_expired(&mut self, timeout: Option<Duration>, metadata: &Metadata) -> Vec<Arc<str>> {
         let mut expired = Vec::new();
         self.since.retain(|topic, since| {
             let Some(answered_at) = metadata.missing_topic_answered_at(topic) else { return false };
-            let is_expired = timeout.is_some_and(|timeout| answered_at >= *since + timeout);
+            let is_expired =
+                answered_at > *since && timeout.is_some_and(|timeout| answered_at >= *since + timeout);
             if is_expired {
                 expired.push(Arc::clone(topic));
             }

@@ -580,6 +580,22 @@ fn topic_that_is_missing_for_the_timeout_ends_with_an_error() {
     }
 }
 
+/// An application that seeks after each error must not spin.
+#[test]
+fn seek_in_a_missing_topic_fails_only_after_a_new_metadata_response() {
+    let mut consumer = Consumer::new(&[1], &[("milena.missing.topic.timeout.ms", "0")]);
+    consumer.cluster().topics.remove("t");
+    consumer.assign(&[(0, 0)]);
+    consumer.run(secs(3));
+    for errors in 1..4 {
+        assert_eq!(consumer.errors.len(), errors);
+        consumer.handle.seek(&partition(0), StartAt::Beginning);
+        (0..10).for_each(|_| consumer.run(Duration::ZERO));
+        assert_eq!(consumer.errors.len(), errors, "the old response has caused another error");
+        consumer.run(secs(3));
+    }
+}
+
 /// The new topic has more records than the old one had, so that the old position is in its log.
 #[test]
 fn consumer_20_topic_created_again_is_read_by_the_policy() {
