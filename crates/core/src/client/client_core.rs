@@ -16,6 +16,7 @@ use crate::backoff::RetryBackoff;
 use crate::cluster::{Node, NodeId};
 use crate::config::ClientConfig;
 use crate::engine::{Command, Event, Job};
+use crate::invariant::bug;
 use crate::metadata::{Metadata, MetadataChange, MetadataTopics, MetadataUpdater};
 use crate::network::{
     ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure, RequestOwner,
@@ -146,6 +147,30 @@ impl ClientCore {
         {
             self.coordinators.note_error(key, code);
         }
+    }
+
+    /// Holds a coordinator's response back until a new lookup, preferably at another broker, has named the coordinator.
+    ///
+    /// A broker that has lost its role does not know that at once, and meanwhile refuses requests because of its outdated state. If the
+    /// lookup names the same broker, the manager gets the same response again, now with [`Completion::is_coordinator_confirmed`].
+    /// Otherwise the request is sent to the other broker. The token stays the same.
+    pub(crate) fn confirm_coordinator(&mut self, completion: Completion, now: Instant) {
+        let Completion { node: Some(node), result: Ok(response), submitted: Some(mut submitted), .. } =
+            completion
+        else {
+            return bug!("only the response to a submitted request can be held back");
+        };
+        if let Target::Coordinator(key) = &submitted.target {
+            self.coordinators.look_up_again(key);
+        }
+        // This also connects to another broker if necessary, and the backoff gives that connection time.
+        self.network.distrust(node.id, now);
+        submitted.held_response = Some((node, response));
+        self.unsent.retry_later(
+            *submitted,
+            "it has refused the request, but may no longer be the coordinator",
+            now,
+        );
     }
 
     /// The broker that has a submitted request and has not answered it yet.

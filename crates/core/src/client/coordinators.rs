@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
+use super::Target;
 use crate::cluster::NodeId;
 use crate::network::RequestToken;
 use crate::requests::CoordinatorKey;
@@ -79,6 +80,14 @@ impl Coordinators {
         }
     }
 
+    /// Like [`known`](Self::known), for the target of a request. `None` if that is no coordinator.
+    pub(super) fn known_for(&self, target: &Target) -> Option<NodeId> {
+        match target {
+            Target::Coordinator(key) => self.known(key),
+            _ => None,
+        }
+    }
+
     /// When to check again whether the coordinator needs a lookup.
     pub(super) fn next_check_at(&self, key: &CoordinatorKey, now: Instant) -> Instant {
         match self.lookups.get(key) {
@@ -118,6 +127,11 @@ impl Coordinators {
             None => drop(self.lookups.remove(&key)),
         }
         Some(key)
+    }
+
+    /// Lets only a lookup that begins after this call name the coordinator. The response to one that is in flight is ignored.
+    pub(super) fn look_up_again(&mut self, key: &CoordinatorKey) {
+        self.lookups.remove(key);
     }
 
     /// Removes a coordinator that does not work.

@@ -75,6 +75,8 @@ pub(super) struct SubmittedRequest {
     /// The metadata version that did not contain the target broker.
     pub(super) unroutable_at: Option<u64>,
     pub(super) last_error: Option<Arc<str>>,
+    /// A response that counts only if a new lookup names its broker as the coordinator.
+    pub(super) held_response: Option<(NodeLane, Response)>,
 }
 
 impl SubmittedRequest {
@@ -213,6 +215,12 @@ pub struct Completion {
 }
 
 impl Completion {
+    /// Whether the response was held back, and a lookup has since confirmed that its broker is the coordinator.
+    pub(crate) fn is_coordinator_confirmed(&self) -> bool {
+        self.result.is_ok()
+            && self.submitted.as_ref().is_some_and(|submitted| submitted.held_response.is_some())
+    }
+
     /// Whether the request has retries left.
     pub(crate) fn can_retry(&self) -> bool {
         self.submitted.as_ref().is_some_and(|submitted| submitted.can_retry())

@@ -86,6 +86,7 @@ impl UnsentRequests {
             retry_at: now,
             unroutable_at: None,
             last_error: None,
+            held_response: None,
         };
         self.requests.insert(token, submitted);
         // A closing manager may submit the request at the end of a turn.
@@ -151,6 +152,7 @@ impl UnsentRequests {
         if self.requests.is_empty() && self.waiting == 0 {
             return;
         }
+        self.release_confirmed_responses(coordinators);
         let mut requests = std::mem::take(&mut self.requests);
         let is_late = |_: &RequestToken, submitted: &mut SubmittedRequest| now >= submitted.request.deadline;
         let late: Vec<_> = requests.extract_if(.., is_late).collect();
@@ -176,6 +178,21 @@ impl UnsentRequests {
             let failure = RequestFailure::Disconnected { node_address: network.address(former), reason };
             self.end_attempt(token, former.into(), Err(failure), now);
             self.wake_at = now;
+        }
+    }
+
+    /// Completes the requests whose held response has come from the broker that the new lookup has named.
+    fn release_confirmed_responses(&mut self, coordinators: &Coordinators) {
+        let is_confirmed = |_: &RequestToken, submitted: &mut SubmittedRequest| match &submitted.held_response
+        {
+            Some((node, _)) => coordinators.known_for(&submitted.target) == Some(node.id),
+            None => false,
+        };
+        let confirmed: Vec<_> = self.requests.extract_if(.., is_confirmed).collect();
+        for (_, submitted) in confirmed {
+            if let Some((node, response)) = submitted.held_response.clone() {
+                self.end(submitted, Some(node), Ok(response));
+            }
         }
     }
 
@@ -330,6 +347,7 @@ impl UnsentRequests {
         network.metrics().lock().client().time(SensorId::UnsentTime, now - next_attempt_at);
         self.attempts.insert(token, submitted.token);
         submitted.attempts.add(token, node, now);
+        submitted.held_response = None;
         submitted.next_attempt_at()
     }
 }

@@ -432,6 +432,13 @@ impl RequestManager<ProducerState> for TransactionManager {
         };
         match request.decode(&completion, turn.client, turn.now) {
             Ok(response) if response.code.is_ok() => self.handle_success(request, &response, turn),
+            Ok(response)
+                if request.needs_confirmed_coordinator(response.code, &turn.state.settings)
+                    && !completion.is_coordinator_confirmed() =>
+            {
+                self.request = Some((completion.token, request));
+                turn.client.confirm_coordinator(completion, turn.now);
+            }
             Ok(response) => self.handle_error(request, response, turn),
             Err(failure) => self.handle_failure(&completion, &failure, turn),
         }

@@ -205,6 +205,30 @@ impl TxnRequest {
         })
     }
 
+    /// Whether this error counts only after a lookup has confirmed that its broker is still the coordinator (transaction_errors_09).
+    ///
+    /// With TV2, the leaders add the partitions to the transaction, so EndTxn is its first request to the coordinator. That can reach a
+    /// broker that was replaced and does not know it yet. Such a broker cannot write, but it returns these errors from its memory, where
+    /// the transaction has never begun. Java's producer believes it and fails permanently.
+    ///
+    /// The lookup can be outdated too, and lead from the real coordinator to a former one. With TV2 that is harmless: each transaction
+    /// has an epoch of its own, so a broker reports success only if it has ended this very transaction. Below TV2, a former coordinator
+    /// would take the request for a repetition of the previous commit, and report success for an aborted transaction.
+    pub(super) fn needs_confirmed_coordinator(
+        &self,
+        code: ErrorCode,
+        settings: &TransactionSettings,
+    ) -> bool {
+        let depends_on_state = matches!(
+            code,
+            ErrorCode::INVALID_TXN_STATE
+                | ErrorCode::PRODUCER_FENCED
+                | ErrorCode::INVALID_PRODUCER_EPOCH
+                | ErrorCode::INVALID_PRODUCER_ID_MAPPING
+        );
+        depends_on_state && settings.is_v2 && matches!(self, Self::End { .. })
+    }
+
     pub(super) fn effect_of(&self, code: ErrorCode, settings: &TransactionSettings) -> ErrorEffect {
         match (self, code) {
             // The consumer has read these topics, so one was probably deleted. A retry by name could reach its successor.

@@ -48,6 +48,47 @@ fn transactions_19_former_coordinator_gets_records_again() {
     assert_eq!(test.transact(0), (4, 1, 0));
 }
 
+/// Broker 1 does not know yet that broker 3 has replaced it, so it has never heard of the transaction.
+#[test]
+fn transaction_errors_09_refusal_of_a_former_coordinator_does_not_count() {
+    for code in [
+        ErrorCode::INVALID_TXN_STATE,
+        ErrorCode::PRODUCER_FENCED,
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+    ] {
+        for settings in [&[][..], TWO_PHASES] {
+            let test = TransactionTest::new(2, settings).with_max_version(InitProducerId, 6);
+            let mut test = test.initialized().with_record(1);
+            test.inject(EndTxn, Refuse(code));
+            test.coordinator.borrow_mut().node = 3;
+            assert_eq!(test.commit(), Ok(()), "{code} {settings:?}");
+            assert_eq!(brokers_asked(&test, EndTxn), [1, 3]);
+            assert!(!brokers_asked(&test, FindCoordinator).contains(&1), "broker 1 would name itself");
+        }
+    }
+}
+
+#[test]
+fn transaction_errors_09_refusal_of_the_new_coordinator_counts() {
+    let mut test = TransactionTest::ready(2).with_record(1);
+    test.inject(EndTxn, Refuse(ErrorCode::INVALID_TXN_STATE));
+    test.inject(EndTxn, Refuse(ErrorCode::PRODUCER_FENCED));
+    test.coordinator.borrow_mut().node = 3;
+    assert_fails(test.commit(), "PRODUCER_FENCED");
+    assert_eq!(brokers_asked(&test, EndTxn), [1, 3]);
+}
+
+/// The lookup could name a former coordinator, which would take the request for a repetition of the previous commit.
+#[test]
+fn transaction_errors_09_refusal_is_final_below_tv2() {
+    let mut test = TransactionTest::ready(1).with_record(1);
+    test.inject(EndTxn, Refuse(ErrorCode::PRODUCER_FENCED));
+    test.coordinator.borrow_mut().node = 3;
+    assert_fails(test.commit(), "PRODUCER_FENCED");
+    assert_eq!(brokers_asked(&test, EndTxn), [1]);
+}
+
 #[test]
 fn transactions_20_init_is_repeated_only_after_a_close() {
     let mut test = TransactionTest::new(2, &[("max.block.ms", "10000")]);
