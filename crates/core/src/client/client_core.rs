@@ -173,6 +173,11 @@ impl ClientCore {
         );
     }
 
+    /// The broker that the last lookup has named as this coordinator. `None` while it is being looked up.
+    pub(crate) fn known_coordinator(&self, target: &Target) -> Option<NodeId> {
+        self.coordinators.known_for(target)
+    }
+
     /// The broker that has a submitted request and has not answered it yet.
     pub fn asked_node(&self, token: RequestToken) -> Option<NodeId> {
         self.unsent.asked_node(token)

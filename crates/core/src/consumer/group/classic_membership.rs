@@ -22,8 +22,8 @@ use super::{
     AssignableTopics, Assignor, ConsumerTurn, GroupConfig, GroupMember, GroupMetadata, decode_assignment,
     decode_subscription, encode_assignment, encode_subscription,
 };
-use crate::client::{Completion, RequestManager, UnsentRequest};
-use crate::cluster::TopicPartition;
+use crate::client::{Completion, RequestManager, Target, UnsentRequest};
+use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::ConsumerState;
 use crate::error::Error;
 use crate::invariant::bug;
@@ -55,6 +55,21 @@ enum ClassicPhase {
     Assigned(BTreeSet<TopicPartition>),
 }
 
+/// The generation of the last JoinGroup, until a SyncGroup succeeds (consumer_75).
+///
+/// A coordinator stores a generation only when the leader's assignment arrives. Until then, the generation exists only in the memory of
+/// one broker, and its number means nothing to any other. Suppose that broker 1 answers JoinGroup with generation 8 and then dies. Broker
+/// 2 loads generation 7, and completes a generation 8 of its own, in which another member owns this member's partitions. Broker 2 keeps a
+/// static member that has not joined, and would accept its heartbeats and its SyncGroup for "generation 8".
+///
+/// So only heartbeats and SyncGroup use this generation, SyncGroup goes only to the broker that has given it out, and the member joins
+/// again when its coordinator changes. Java's consumer also fails a pending SyncGroup when it loses its coordinator.
+#[derive(Debug)]
+struct UnsyncedGeneration {
+    member: GroupMetadata,
+    coordinator: NodeId,
+}
+
 /// Joins the group, keeps the membership alive, and gives the application its partitions.
 #[derive(Debug)]
 pub(super) struct ClassicMembership {
@@ -66,9 +81,7 @@ pub(super) struct ClassicMembership {
     join_reason: &'static str,
     /// The name of the assignor that the coordinator has chosen.
     protocol: String,
-    /// The member with the generation of its last JoinGroup, until a SyncGroup succeeds. Only heartbeats and SyncGroup use that
-    /// generation. It is not stored yet, so a new coordinator can use its number again, for other owners (consumer_75).
-    unsynced: Option<GroupMetadata>,
+    unsynced: Option<UnsyncedGeneration>,
     /// The last assignment and its generation, for the sticky assignors.
     last_owned: BTreeSet<TopicPartition>,
     last_generation: Option<i32>,
@@ -168,12 +181,13 @@ impl ClassicMembership {
             reason: reason(self.join_reason),
         };
         turn.state.group.is_joining = true;
-        self.phase = ClassicPhase::Joining(self.submit(request, turn));
+        self.phase = ClassicPhase::Joining(self.submit(self.lifecycle.coordinator.clone(), request, turn));
     }
 
     /// Submits a request that the coordinator answers when the other members are ready.
     fn submit(
         &self,
+        target: Target,
         request: impl OutboundRequest + Sync + 'static,
         turn: &mut ConsumerTurn<'_>,
     ) -> RequestToken {
@@ -184,7 +198,7 @@ impl ClassicMembership {
             lane: Lane::Rebalance,
             ..UnsentRequest::new(request, Instant::FAR_FUTURE)
         };
-        turn.client.submit(self.lifecycle.coordinator.clone(), request, turn.now)
+        turn.client.submit(target, request, turn.now)
     }
 
     /// The longest wait of the member within a rebalance. The coordinator removes it if it has neither synced nor joined again
@@ -193,9 +207,9 @@ impl ClassicMembership {
         self.lifecycle.config.max_poll_interval / 2
     }
 
-    fn handle_join(&mut self, response: JoinGroupResponse, turn: &mut ConsumerTurn<'_>) {
+    fn handle_join(&mut self, response: JoinGroupResponse, coordinator: NodeId, turn: &mut ConsumerTurn<'_>) {
         let member = &mut turn.state.group.member;
-        let generation = self.unsynced.as_ref().unwrap_or(member).generation;
+        let generation = latest_membership(self.unsynced.as_ref(), member).generation;
         // A KIP-848 group has no leader, and its generations are member epochs. They can jump, and the member still has its partitions.
         let has_missed_generation =
             response.generation_id > generation.saturating_add(1) && !response.leader.is_empty();
@@ -210,7 +224,8 @@ impl ClassicMembership {
             );
             return self.lose_generation("the member has missed a generation", turn);
         }
-        self.unsynced = Some(GroupMetadata { generation: response.generation_id, ..member.clone() });
+        let member = GroupMetadata { generation: response.generation_id, ..member.clone() };
+        self.unsynced = Some(UnsyncedGeneration { member, coordinator });
         self.heartbeats.restart(turn.now);
         self.lifecycle.session.stop_timeout();
         self.lifecycle.session.note_new_generation();
@@ -250,7 +265,10 @@ impl ClassicMembership {
     }
 
     fn send_sync(&mut self, assignments: Vec<SyncGroupRequestAssignment>, turn: &mut ConsumerTurn<'_>) {
-        let member = self.unsynced.as_ref().unwrap_or(&turn.state.group.member);
+        let Some(UnsyncedGeneration { member, coordinator }) = &self.unsynced else {
+            bug!("the member syncs without a generation");
+            return self.repeat_join("the member has no generation", turn);
+        };
         let request = SyncGroupRequest {
             group_id: member.group_id.to_string(),
             generation_id: member.generation,
@@ -260,15 +278,15 @@ impl ClassicMembership {
             protocol_name: Some(self.protocol.clone()),
             assignments,
         };
-        self.phase = ClassicPhase::Syncing(self.submit(request, turn));
+        self.phase = ClassicPhase::Syncing(self.submit(Target::Node(*coordinator), request, turn));
     }
 
     fn handle_sync(&mut self, response: &SyncGroupResponse, turn: &mut ConsumerTurn<'_>) {
         match decode_assignment(&response.assignment) {
             Ok(assigned) => {
                 self.lifecycle.retry.reset();
-                if let Some(member) = self.unsynced.take() {
-                    turn.state.group.member = member;
+                if let Some(unsynced) = self.unsynced.take() {
+                    turn.state.group.member = unsynced.member;
                 }
                 turn.state.group.is_joining = false;
                 self.phase = ClassicPhase::Assigned(assigned.into_iter().collect());
@@ -346,7 +364,36 @@ impl ClassicMembership {
             return self.fail(self.lifecycle.failure(failure), turn);
         }
         tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer while joining the group");
+        self.forget_unsynced_generation(turn);
         self.repeat_join("the coordinator has not answered", turn);
+    }
+
+    /// Gives the unsynced generation up if a lookup has named another coordinator than the one that has given it out.
+    fn follow_coordinator(&mut self, turn: &mut ConsumerTurn<'_>) {
+        let Some(unsynced) = &self.unsynced else { return };
+        let Some(current) = turn.client.known_coordinator(&self.lifecycle.coordinator) else { return };
+        if current == unsynced.coordinator {
+            return;
+        }
+        self.forget_unsynced_generation(turn);
+        match self.phase {
+            ClassicPhase::Syncing(request) => turn.client.cancel(request),
+            ClassicPhase::Leading(_) => {}
+            // The member is joining again already, and JoinGroup follows the coordinator by itself.
+            _ => return,
+        }
+        self.repeat_join("the coordinator has changed", turn);
+    }
+
+    /// Returns a static member to its last synced generation, because its coordinator has moved or may have restarted.
+    ///
+    /// `handle_join` then notices a generation that the group completes without this member, even if it has the unsynced one's number. The
+    /// price is that the member also loses its partitions if that generation was its own. A dynamic member need not pay it, because a
+    /// coordinator removes it when it does not join.
+    fn forget_unsynced_generation(&mut self, turn: &mut ConsumerTurn<'_>) {
+        if turn.state.group.member.instance_id.is_some() && self.unsynced.take().is_some() {
+            self.heartbeats.cancel(turn.client);
+        }
     }
 
     /// Sends JoinGroup again. It replaces a failed SyncGroup, too, because a new coordinator may not know the generation.
@@ -384,7 +431,7 @@ impl ClassicMembership {
         if code.is_retriable() {
             return turn.client.retry(completion, code, turn.now);
         }
-        let member = self.unsynced.as_ref().unwrap_or(&turn.state.group.member);
+        let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         let is_current = self.heartbeats.end().as_ref() == Some(member);
         // After JoinGroup, the member has the latest generation. A new coordinator that refuses it may use that number again.
         let has_joined = matches!(self.phase, ClassicPhase::Leading(_) | ClassicPhase::Syncing(_));
@@ -405,8 +452,12 @@ impl ClassicMembership {
         match self.phase {
             ClassicPhase::Joining(request) if request == completion.token => {
                 let response = turn.client.decode::<JoinGroupRequest>(completion, turn.now)?;
+                let Some(coordinator) = completion.node else {
+                    bug!("JoinGroup has a response, but no broker");
+                    return Ok(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+                };
                 match response.error_code {
-                    ErrorCode::NONE => self.handle_join(response, turn),
+                    ErrorCode::NONE => self.handle_join(response, coordinator.id, turn),
                     ErrorCode::MEMBER_ID_REQUIRED => {
                         turn.state.group.member.member_id = response.member_id;
                         self.phase = ClassicPhase::BeforeJoin;
@@ -449,6 +500,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         if self.lifecycle.take_session_timeout(turn.now) {
             self.lose_generation("the session has timed out", turn);
         }
+        self.follow_coordinator(turn);
         let mut poll_at = loop {
             match self.lifecycle.advance(turn) {
                 LifecycleStep::Wait => break Instant::FAR_FUTURE,
@@ -461,7 +513,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
                 }
             }
         };
-        let member = self.unsynced.as_ref().unwrap_or(&turn.state.group.member);
+        let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         if member.has_generation() {
             let MemberLifecycle { coordinator, session, .. } = &mut self.lifecycle;
             poll_at = poll_at.min(self.heartbeats.poll(coordinator, member, session, turn.client, turn.now));
@@ -496,7 +548,12 @@ impl RequestManager<ConsumerState> for ClassicMembership {
             }
             Ok(code) if code.is_stale_coordinator() => {
                 turn.client.note_coordinator_error(&self.lifecycle.coordinator, code);
+                self.forget_unsynced_generation(turn);
                 self.repeat_join("the coordinator has changed", turn);
+            }
+            Ok(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) if self.unsynced.is_some() => {
+                self.forget_unsynced_generation(turn);
+                self.repeat_join("the coordinator is loading the group", turn);
             }
             Ok(code) if code.is_retriable() => turn.client.retry(completion, code, turn.now),
             Ok(code) => self.handle_refusal(code, turn),
@@ -519,6 +576,14 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         }
         self.lifecycle.leaving.is_none()
     }
+}
+
+/// Returns the member with the generation of its last JoinGroup, whether or not that is synced.
+fn latest_membership<'a>(
+    unsynced: Option<&'a UnsyncedGeneration>,
+    synced: &'a GroupMetadata,
+) -> &'a GroupMetadata {
+    unsynced.map_or(synced, |unsynced| &unsynced.member)
 }
 
 /// The members of a generation, as its leader sees them.

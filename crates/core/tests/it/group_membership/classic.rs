@@ -291,6 +291,79 @@ fn consumer_75_commit_does_not_use_an_incomplete_generation() {
     assert_eq!((commit.generation_id_or_member_epoch, heartbeat.generation_id), (1, 2));
 }
 
+/// Returns a group in which the first member owns both partitions, has joined generation 2, and waits in vain for its SyncGroup.
+fn with_unanswered_sync(first: &[(&str, &str)]) -> World {
+    let common = [COOPERATIVE, ("max.poll.interval.ms", "10000"), ("heartbeat.interval.ms", "300")];
+    let mut world = World::of_one(2, &[&common, first].concat());
+    world.group().loses_next_sync_of = Some(0);
+    world.add(&common);
+    world.run_until(secs(5), |world| world.group().loses_next_sync_of.is_none());
+    world.peer().requests.clear();
+    world
+}
+
+#[test]
+fn consumer_75_member_joins_again_when_its_coordinator_changes_during_sync() {
+    let mut world = with_unanswered_sync(&[("group.instance.id", "a")]);
+    world.group().node = 3;
+    world.run(secs(1));
+    assert_eq!(world.peer().asked(ApiKey::JoinGroup).first().map(|join| join.broker), Some(3));
+}
+
+/// A coordinator that loads the group has lost the generation. Kafka's answers SyncGroup with REBALANCE_IN_PROGRESS for that reason.
+#[test]
+fn consumer_75_sync_is_not_repeated_at_a_loading_coordinator() {
+    let mut world = World::new(2);
+    world.refuse(ApiKey::SyncGroup, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 2);
+    world.add(&[]);
+    world.settle();
+    let generations: Vec<_> =
+        world.sent::<SyncGroupRequest>().iter().map(|sync| sync.generation_id).collect();
+    assert_eq!(generations, [1, 2, 3]);
+    assert!(world.members[0].errors.is_empty() && world.members[0].lost() == 0);
+}
+
+/// The leader waits for the metadata of another member's topic while the coordinator moves.
+#[test]
+fn consumer_75_assignment_is_not_sent_to_another_coordinator() {
+    let mut world = World::of_one(2, &[("max.poll.interval.ms", "4000"), ("heartbeat.interval.ms", "300")]);
+    world.peer().script(ApiKey::Metadata, |request, cluster| {
+        let mut response = cluster.metadata(&request.decode());
+        response.topics.retain(|topic| topic.name.as_deref() != Some("other"));
+        request.respond(&response)
+    });
+    let other = world.add_unsubscribed(&[]);
+    world.members[other].subscribe(&["t", "other"]);
+    world.run_until(secs(5), |world| world.group().generation == 2);
+    world.run(ms(100));
+    world.peer().requests.clear();
+    world.group().node = 3;
+    world.run(secs(15));
+    assert_eq!(world.sent::<SyncGroupRequest>().first().map(|sync| sync.generation_id), Some(3));
+}
+
+/// The new coordinator has loaded generation 1. It completes a generation 2 of its own without the static member, whose JoinGroup is lost.
+#[test]
+fn consumer_75_static_member_that_joined_only_the_former_coordinator_has_lost() {
+    let mut world = with_unanswered_sync(&[("group.instance.id", "a")]);
+    world.members[0].harness.disconnect(2, "reset");
+    {
+        let mut group = world.group();
+        (group.node, group.generation, group.loses_next_join_of) = (3, 1, Some(0));
+    }
+    world.run(secs(40));
+    assert_eq!((world.members[0].lost(), world.sizes()), (1, vec![1, 1]));
+}
+
+/// A coordinator removes a dynamic member that does not join, so such a member cannot miss a generation unnoticed.
+#[test]
+fn consumer_75_lost_sync_costs_a_dynamic_member_no_partition() {
+    let mut world = with_unanswered_sync(&[]);
+    world.members[0].harness.disconnect(2, "reset");
+    world.run(secs(20));
+    assert_eq!((world.members[0].lost(), world.sizes()), (0, vec![1, 1]));
+}
+
 /// The leader has withheld a partition, and the successor has nothing to revoke.
 #[test]
 fn consumer_97_successor_completes_a_cooperative_rebalance() {

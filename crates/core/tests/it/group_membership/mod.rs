@@ -251,7 +251,7 @@ fn consumer_35_membership_survives_a_coordinator_move() {
 fn consumer_37_loading_coordinator_is_asked_again() {
     let mut world = World::new(2);
     let code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
-    for api in [ApiKey::JoinGroup, ApiKey::SyncGroup, ApiKey::OffsetFetch, ApiKey::Heartbeat] {
+    for api in [ApiKey::JoinGroup, ApiKey::OffsetFetch, ApiKey::Heartbeat] {
         world.group().refusals.extend([(api, code); 2]);
     }
     world.add(&[]);
