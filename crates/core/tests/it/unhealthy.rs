@@ -15,7 +15,7 @@ use milena_core::record::Record;
 use milena_core::time::Instant;
 use milena_protocol::{ApiKey, ErrorCode};
 
-use crate::support::producer::{Fault, Test, config};
+use crate::support::producer::{Fault, INVALID_VALUE, Test, config};
 use crate::support::{Peer, Reach, Reply, ms, secs};
 
 /// Kills a broker's host: open connections get no responses, and new connections hang.
@@ -286,6 +286,21 @@ fn unhealthy_36_gap_reported_by_a_confirmed_leader_counts() {
     assert_eq!(test.values(2), ["a", "b", "d"], "{}", test.transcript(2));
     assert!(test.harness.now - moved_at < secs(8));
     test.settle();
+}
+
+/// The batch has grown beyond batch.size, its first attempt is lost, and its second one is refused because of its first record.
+#[test]
+#[ignore = "known defect: a refused batch is split although an earlier attempt is unanswered, and its valid pieces then fail"]
+fn invalid_record_in_a_resent_batch_causes_no_sequence_error() {
+    let mut test = Test::warm(config(), 1, &[1]).with_proven_link();
+    test.fault(Fault::Lose);
+    let topic = test.topic();
+    let mut sent = vec![test.send_to(&topic, 0, INVALID_VALUE)];
+    sent.extend((0..40).map(|_| test.send_to(&topic, 0, &"x".repeat(1_000))));
+    for outcome in test.outcomes(sent) {
+        let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+        assert!(!matches!(outcome, Err(ProduceError::Refused { code, .. }) if code == gap), "{outcome:?}");
+    }
 }
 
 #[test]

@@ -302,6 +302,57 @@ fn metadata_65_idle_producer_creates_no_deleted_topic() {
 }
 
 #[test]
+#[ignore = "known defect: the Sender asks for the topics of all active partitions, also of those without a waiting record"]
+fn deleted_topic_is_not_created_within_linger_after_the_last_record() {
+    let mut test = Test::warm(ProducerConfig { linger: secs(3), ..config() }, 1, &[1]);
+    create_on_request(&mut test);
+    test.harness.peer.cluster.topics.remove("t");
+    test.shared.metadata().request_update(RefreshReason::Requested);
+    test.harness.advance(secs(30));
+    assert!(test.harness.peer.cluster.topics.is_empty());
+}
+
+#[test]
+#[ignore = "known defect: the Sender asks for the topics of all active partitions, also of those without a waiting record"]
+fn deleted_topic_is_not_created_for_a_batch_that_has_expired_in_flight() {
+    let mut config = ProducerConfig { delivery_timeout: secs(30), ..config() };
+    config.client.metadata_max_age = secs(1);
+    let mut test = Test::warm(config, 2, &[2]);
+    create_on_request(&mut test);
+    // The batch is sent so late that it expires long before its request.
+    set_reach(&mut test, &[2], Reach::Refuses);
+    let delivery = test.send(0, "a");
+    test.harness.advance(secs(25));
+    test.fault(Fault::Swallow);
+    set_reach(&mut test, &[2], Reach::Accepts);
+    test.outcome(delivery).expect_err("the batch expires");
+    test.harness.peer.cluster.topics.remove("t");
+    test.harness.advance(secs(60));
+    assert!(test.harness.peer.cluster.topics.is_empty());
+}
+
+/// The leader is down, so all records go into one open batch.
+#[test]
+#[ignore = "known defect: only a new batch renews the expiry of its topic"]
+fn topic_does_not_expire_while_records_are_added_to_an_open_batch() {
+    let mut config = config();
+    config.client.metadata_max_idle = secs(5);
+    let mut test = Test::warm(config, 2, &[2]);
+    set_reach(&mut test, &[2], Reach::Refuses);
+    let mut deliveries = Vec::new();
+    for _ in 0..100 {
+        deliveries.push(test.send(0, "a"));
+        let end = test.harness.now + ms(200);
+        test.harness.poll();
+        while test.harness.step(end) {
+            assert!(test.shared.metadata().view().cluster.topic("t").is_some(), "`try_send` would fail");
+        }
+        let rest = end - test.harness.now;
+        test.harness.advance(rest);
+    }
+}
+
+#[test]
 fn metadata_65_waiting_record_creates_its_deleted_topic() {
     let mut test = Test::new(config(), 3, &[1]);
     test.harness.peer.cluster.create("idle", &[1]);
