@@ -96,6 +96,8 @@ pub(super) struct NodeConnection {
     pub(super) state: ConnectionState,
     /// When the host's name may be looked up again while the host is silent. `None` while a DNS lookup has no response yet.
     pub(super) next_lookup_at: Option<Instant>,
+    /// The earliest time at which the client may again close an open connection because the host's name has another address.
+    pub(super) may_follow_name_at: Instant,
     /// The sockets that are connecting.
     pub(super) race: ConnectRace,
     /// The open connection.
@@ -149,6 +151,7 @@ impl NodeConnection {
             refusals: Refusals::default(),
             state: ConnectionState::Disconnected,
             next_lookup_at: Some(Instant::ORIGIN),
+            may_follow_name_at: Instant::ORIGIN,
             race: ConnectRace::default(),
             channel: None,
             outage: Outage::default(),
@@ -297,7 +300,9 @@ impl NodeConnection {
     /// When to look up the host's name again, because its open connection is silent. The host may have a new address.
     pub(super) fn lookup_at(&self) -> Instant {
         match (&self.channel, self.suspected_since, self.next_lookup_at) {
-            (Some(_), Some(suspected_since), Some(next_lookup_at)) => suspected_since.max(next_lookup_at),
+            (Some(_), Some(suspected_since), Some(next_lookup_at)) => {
+                suspected_since.max(next_lookup_at).max(self.may_follow_name_at)
+            }
             _ => Instant::FAR_FUTURE,
         }
     }

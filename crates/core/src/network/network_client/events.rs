@@ -117,9 +117,12 @@ impl NetworkClient {
     /// Moves a connection, or an attempt to connect, to the addresses that a lookup has found (connections_60).
     ///
     /// A broker in Kubernetes or a cloud often returns under the same name at a new address, while the old address drops all packets. The
-    /// open connection would then stay silent for request.timeout.ms. So the client closes it, but only if the broker is unresponsive,
-    /// because some names return other addresses with each lookup. It also waits if a request in flight could do harm when it is sent
-    /// again, like a produce request without idempotence: the broker may only be slow, and would then process both copies.
+    /// open connection would then stay silent for request.timeout.ms, so the client closes it.
+    ///
+    /// This must do no harm if the broker is only slow, and its name returns other addresses with each lookup, as that of a load balancer
+    /// can. So the client waits if a request in flight must not be processed twice, like a produce request without idempotence. It also
+    /// waits for request.timeout.ms after it has closed a connection in this way, and after each late response. Otherwise a broker that
+    /// needs 3 s for a response would lose each connection after a second, and never get to respond.
     ///
     /// `addresses` is empty after a failed lookup, which proves nothing.
     fn follow_addresses(&mut self, node: NodeLane, addresses: &[SocketAddr], now: Instant) {
@@ -132,7 +135,8 @@ impl NetworkClient {
             let has_moved = state.last_address.is_some_and(|connected| !addresses.contains(&connected));
             // The end of a share session would release its records, also if no request is in flight.
             let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
-            if is_unresponsive && has_moved && is_safe_to_close {
+            if is_unresponsive && has_moved && is_safe_to_close && now >= state.may_follow_name_at {
+                state.may_follow_name_at = now + self.request_timeout;
                 tracing::info!(node = node.id, address = %state.address, "the broker does not respond, and its name has a new address: connecting again");
                 let reason = "it does not respond, and its name has a new address";
                 self.disconnect(node, DisconnectCause::Abandoned, reason, now);
@@ -175,7 +179,7 @@ impl NetworkClient {
             self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
             if self.in_flight(node) == 0 {
                 // With acks=0 no response will end the suspicion.
-                self.clear_suspicion(node);
+                self.clear_suspicion(node, now);
             }
         }
     }
@@ -185,7 +189,7 @@ impl NetworkClient {
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.receiving_since.get_or_insert(now);
         state.record_progress(now);
-        self.clear_suspicion(node);
+        self.clear_suspicion(node, now);
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
@@ -214,7 +218,7 @@ impl NetworkClient {
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
             state.last_used = now;
-            self.clear_suspicion(node);
+            self.clear_suspicion(node, now);
             self.metrics.note_response(node.id, &request, now);
             self.complete(node, &request, Ok(response));
             self.drop_retiring(now);
@@ -353,7 +357,7 @@ impl NetworkClient {
             });
         }
         state.ready(now);
-        self.clear_suspicion(node);
+        self.clear_suspicion(node, now);
         self.note_change(node, StateChange::Ready);
         self.drop_retiring(now);
     }

@@ -99,9 +99,14 @@ impl NetworkClient {
     }
 
     /// Ends the suspicion after a response on this connection, unless another connection to the node is still silent.
-    pub(super) fn clear_suspicion(&mut self, node: NodeLane) {
-        let suspicion = self.nodes.get_mut(node).and_then(|state| state.suspected_since.take());
-        if suspicion.is_some() && !self.is_suspected(node.id) {
+    pub(super) fn clear_suspicion(&mut self, node: NodeLane, now: Instant) {
+        let Some(state) = self.nodes.get_mut(node) else { return };
+        if state.suspected_since.take().is_none() {
+            return;
+        }
+        // The broker was only slow. For a while, its next silence is no sign that it has moved.
+        state.may_follow_name_at = now + self.request_timeout;
+        if !self.is_suspected(node.id) {
             self.suspicion_changes += 1;
             let address = self.address(node);
             tracing::debug!(node = node.id, %address, "the broker responds again");

@@ -418,6 +418,32 @@ fn connections_60_name_is_looked_up_each_second_only_while_the_broker_is_silent(
     assert_eq!(test.harness.peer.resolves.len(), 10);
 }
 
+/// A load balancer's name returns one of three working addresses, and another one after each period.
+#[test]
+fn connections_60_rotating_name_does_not_starve_a_slow_broker() {
+    for (delay, period) in [(ms(1_500), ms(700)), (secs(3), ms(700)), (secs(8), ms(1_300))] {
+        let mut test = Test::warm(config(), 1, &[1]);
+        let addresses = [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 1, last], 9092)));
+        for address in addresses {
+            test.harness.peer.add_address(1, address);
+        }
+        test.harness.peer.brokers.values_mut().for_each(|broker| broker.delay = delay);
+        let (mut sent, started_at) = (Vec::new(), test.harness.now);
+        for address in addresses.iter().cycle() {
+            test.harness.peer.dns.insert("b1".to_owned(), Ok(vec![address.ip()]));
+            if test.harness.now < started_at + secs(60) {
+                sent.push(test.send(0, "a"));
+            } else if sent.iter_mut().all(|delivery| delivery.result().is_some()) {
+                break;
+            }
+            test.harness.advance(period);
+        }
+        assert!(test.harness.now < started_at + secs(60) + delay * 5, "{delay:?}");
+        assert_eq!(test.values(0).len(), sent.len());
+        assert!(test.outcomes(sent).iter().all(Result::is_ok));
+    }
+}
+
 /// The broker is only slow in each case, so the record is written once on the first connection.
 #[test]
 fn connections_60_connection_stays_without_proof_or_with_an_unsafe_request() {
