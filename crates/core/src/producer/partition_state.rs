@@ -54,6 +54,25 @@ pub(crate) struct PartitionState {
     /// The number of records taken from the queue so far.
     drained_records: u64,
     pub(crate) sequence: PartitionSequence,
+    pub(crate) last_error: LastError,
+}
+
+/// The error of a partition's last failed attempt, for the batches that expire.
+///
+/// It belongs to the partition, because only the oldest batch is retried, while all later ones wait behind it and expire for its reason.
+#[derive(Debug, Default)]
+pub(crate) struct LastError(Option<(Instant, Arc<str>)>);
+
+impl LastError {
+    pub(crate) fn set(&mut self, error: Arc<str>, now: Instant) {
+        self.0 = Some((now, error));
+    }
+
+    /// Returns the error, unless it is older than the batch that was created at this time.
+    pub(crate) fn since(&self, created_at: Instant) -> Option<Arc<str>> {
+        let (failed_at, error) = self.0.as_ref()?;
+        (*failed_at >= created_at).then(|| Arc::clone(error))
+    }
 }
 
 /// A batch in flight.
@@ -124,6 +143,7 @@ impl PartitionState {
             idle_since: None,
             drained_records: 0,
             sequence: PartitionSequence::default(),
+            last_error: LastError::default(),
         }
     }
 
@@ -138,12 +158,6 @@ impl PartitionState {
     /// The node with the latest batch in flight.
     fn in_flight_node(&self) -> Option<NodeId> {
         self.in_flight.back().map(|in_flight| in_flight.node)
-    }
-
-    /// The oldest batch that waits or is in flight. Batches that are still in the queue do not count.
-    pub(crate) fn oldest_batch(&self) -> Option<&ProducerBatch> {
-        let in_flight = self.in_flight.iter().map(|in_flight| &in_flight.batch);
-        in_flight.chain(self.waiting.front()).min_by_key(|batch| batch.order)
     }
 
     /// Whether a batch with a lower `order` is in flight.

@@ -72,8 +72,6 @@ pub(crate) struct ProducerBatch {
     pub(crate) is_piece_in_doubt: bool,
     /// The states for former topics, at most one for each topic that the partition remembers.
     pub(crate) left_behind: Vec<LeftBehind>,
-    /// The last error.
-    pub(crate) last_error: Option<Arc<str>>,
 }
 
 /// The attempts of a batch at a time when Kafka's producer would still wait for an earlier one. They do not use up `retries` (unhealthy_67).
@@ -145,7 +143,6 @@ impl ProducerBatch {
             may_be_written: false,
             is_piece_in_doubt: false,
             left_behind: Vec::new(),
-            last_error: None,
         }
     }
 
@@ -222,7 +219,6 @@ impl ProducerBatch {
                 let mut batch = Self::unsealed(completer, piece, memory, self.created_at, order);
                 batch.sequence = self.sequence.map(|sequence| sequence.after(first));
                 batch.attempted_epoch = self.attempted_epoch;
-                batch.last_error.clone_from(&self.last_error);
                 (batch.may_be_written, batch.is_piece_in_doubt) = (self.may_be_written, self.may_be_written);
                 first += batch.records;
                 batch

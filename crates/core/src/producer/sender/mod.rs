@@ -384,11 +384,8 @@ impl Sender {
             let Some(partition) = self.partitions.expected_mut(id) else { continue };
             let leader = partition.leader;
             let wait_reason = || wait_reason_of(leader, &client.metadata, &client.network, now);
-            // Records that were never sent may have waited behind a batch that keeps failing. Its error is then theirs too.
-            let error_ahead = partition.oldest_batch().and_then(|batch| batch.last_error.clone());
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
-                let cause = cause.or_else(|| error_ahead.clone()).or_else(wait_reason);
-                timed_out(queue, timeout, client.metadata.other_cluster().or(cause))
+                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
             };
             let oldest = expire_partition(partition, error, timeout, now);
             // An active queue does not report new batches. Assume that one was created now.
@@ -446,13 +443,13 @@ fn expire_in_flight(
     now: Instant,
 ) -> Instant {
     let mut next = Instant::FAR_FUTURE;
-    let PartitionState { queue, in_flight, sequence, .. } = partition;
+    let PartitionState { queue, in_flight, sequence, last_error, .. } = partition;
     for InFlightBatch { node, batch, .. } in in_flight.iter().filter(|sent| !sent.batch.is_complete()) {
         if now < batch.created_at + timeout {
             next = next.min(batch.created_at + timeout);
             continue;
         }
-        let cause = batch.last_error.clone().or_else(|| network.unavailability(*node, now));
+        let cause = last_error.since(batch.created_at).or_else(|| network.unavailability(*node, now));
         let cause = cause.or_else(|| Some("the broker has not answered".into()));
         batch.complete(Outcome::Failed(timed_out(queue, timeout, cause)));
         sequence.lost(batch);
@@ -476,7 +473,7 @@ fn wait_reason_of(
 
 /// Fails the partition's expired batches that are not in flight. Returns when the oldest of the others was created.
 ///
-/// `error` gets the last error of the batch, if it was sent before.
+/// `error` gets the partition's last error, if that has occurred during the life of the batch.
 fn expire_partition(
     partition: &mut PartitionState,
     error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError,
@@ -489,14 +486,16 @@ fn expire_partition(
             place += 1;
             continue;
         }
-        batch.complete(Outcome::Failed(error(&partition.queue, batch.last_error.clone())));
+        let cause = partition.last_error.since(batch.created_at);
+        batch.complete(Outcome::Failed(error(&partition.queue, cause)));
         partition.sequence.lost(batch);
         partition.waiting.remove(place);
     }
     if now.as_nanos() >= u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX) {
         let before = Instant::from_nanos((now - (Instant::ORIGIN + timeout)).as_nanos() as u64);
         while let Some(batch) = partition.queue.take_older(before) {
-            batch.completer.complete(Outcome::Failed(error(&partition.queue, None)));
+            let cause = partition.last_error.since(batch.created_at);
+            batch.completer.complete(Outcome::Failed(error(&partition.queue, cause)));
         }
     }
     let waiting = partition.waiting.iter().map(|batch| batch.created_at).min();

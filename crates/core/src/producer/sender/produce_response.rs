@@ -257,7 +257,9 @@ impl Sender {
                 turn.client.network.note_refusal(node, turn.now);
             }
             let in_doubt = batch.may_be_written;
-            note_error(&mut batch, &response);
+            if let Some(error) = note_error(&mut batch, &response) {
+                partition.last_error.set(error, turn.now);
+            }
             // The client has closed the connection of a broker that has left. Kafka's producer would still wait on it.
             if matches!(response, PartitionOutcome::Unknown { .. })
                 && self.settings.retries > 0
@@ -557,17 +559,17 @@ fn demand_refresh(response: &PartitionOutcome, metadata: &mut Metadata) {
     }
 }
 
-/// Stores the error for the case that the batch expires, and whether a broker may have written the batch.
-fn note_error(batch: &mut ProducerBatch, response: &PartitionOutcome) {
+/// Notes whether a broker may have written the batch. Returns the text of the error, for the case that batches expire.
+fn note_error(batch: &mut ProducerBatch, response: &PartitionOutcome) -> Option<Arc<str>> {
     match response {
-        PartitionOutcome::Written { .. } => {}
+        PartitionOutcome::Written { .. } => None,
         PartitionOutcome::Unknown { cause } => {
             batch.may_be_written = true;
-            batch.last_error = Some(with_size_advice(cause, batch));
+            Some(with_size_advice(cause, batch))
         }
         PartitionOutcome::Unusable { cause } => {
             batch.completion().note_refused();
-            batch.last_error = Some(Arc::clone(cause));
+            Some(Arc::clone(cause))
         }
         PartitionOutcome::Error(response) => {
             let code = response.error_code;
@@ -585,16 +587,18 @@ fn note_error(batch: &mut ProducerBatch, response: &PartitionOutcome) {
                 Some(message) => format!("{code}: {message}"),
                 None => format!("{code}: {}", code.message()),
             };
-            batch.last_error = Some(text.into());
+            Some(text.into())
         }
     }
 }
 
 /// Adds the size of a large batch to the reason why it got no response. A gateway that closes connections above some size gives no reason,
 /// and the batch is never split, so only the user can help.
+///
+/// The size is probably the cause only if several attempts got no response. A broker that dies loses a single one.
 fn with_size_advice(cause: &Arc<str>, batch: &ProducerBatch) -> Arc<str> {
     let size = batch.size();
-    if size <= DEFAULT_BATCH_SIZE || !batch.can_split() {
+    if size <= DEFAULT_BATCH_SIZE || !batch.can_split() || batch.completion().unrefused_attempts() < 2 {
         return Arc::clone(cause);
     }
     format!(

@@ -14,7 +14,7 @@ use rand::{RngExt, SeedableRng};
 
 use crate::support::producer::transactions::TransactionTest;
 use crate::support::producer::{Fault, Test, config};
-use crate::support::{Reply, ms, secs};
+use crate::support::{Reach, Reply, ms, secs};
 
 const RECORD_BYTES: usize = 2_000;
 const BATCH_SIZE: usize = 16 << 10;
@@ -169,20 +169,35 @@ fn accumulator_61_timeout_shrinks_only_later_batches() {
     assert!(sizes[2..].iter().all(|size| *size <= 30_000), "{sizes:?}");
 }
 
-/// All records get the advice, also those that have only waited behind the large batch.
+/// All records that fail get the advice, also those that have only waited behind the large batch, and expire some time after it.
 #[test]
 fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
-    let mut test = grown();
-    test.harness.uplink.closes_above = Some(100_000);
-    let sent = queue(&mut test, 0..4_000, 1);
-    let outcomes = test.outcomes(sent);
-    let errors: Vec<_> =
-        outcomes.into_iter().map(|outcome| outcome.expect_err("too large").to_string()).collect();
-    for error in errors {
+    let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(31), ..config() }, 1, &[1]);
+    (test.harness.uplink.closes_above, test.harness.peer.latency) = (Some(100_000), ms(20));
+    let mut sent = Vec::new();
+    for _ in 0..20 {
+        sent.extend(queue(&mut test, 0..300, 1));
+        test.harness.advance(ms(10));
+    }
+    let errors: Vec<_> = test.outcomes(sent).into_iter().filter_map(Result::err).collect();
+    assert!(errors.len() > 1_000, "{}", errors.len());
+    for error in errors.iter().map(ToString::to_string) {
         let size =
             error.split_once("the batch has ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
         assert!(size.is_some_and(|size: usize| (100_000..=1_000_000).contains(&size)), "{error}");
         assert!(error.ends_with("lower `milena.batch.max.bytes`"), "{error}");
+    }
+}
+
+#[test]
+fn accumulator_62_dead_broker_gets_no_advice_about_sizes() {
+    let mut test = grown();
+    let broker = test.harness.peer.broker(1);
+    (broker.silent, broker.reach) = (true, Reach::BlackHole);
+    let sent = queue(&mut test, 0..1_000, 1);
+    for outcome in test.outcomes(sent) {
+        let error = outcome.expect_err("the only broker is dead").to_string();
+        assert!(error.contains("b1:9092") && !error.contains("milena.batch.max.bytes"), "{error}");
     }
 }
 
