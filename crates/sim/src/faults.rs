@@ -9,7 +9,6 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 pub use self::disks::Damage;
-use crate::history::Disturbance;
 use crate::network::MachineId;
 use crate::note;
 use crate::sim::{Ending, Host, Sim, Staleness};
@@ -158,46 +157,9 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The brokers that respond late or not at all during the fault.
-    fn disturbs(self, sim: &Sim) -> Vec<i32> {
-        match self {
-            Self::OneWay { from, to } => {
-                let broker = |machine| if let MachineId::Broker(id) = machine { Some(id) } else { None };
-                [from, to].into_iter().filter_map(broker).collect()
-            }
-            Self::Breaks { .. } => Vec::new(),
-            Self::Outage { .. } => sim.hosts.iter().map(|host| host.id).collect(),
-            Self::Kill { broker, .. }
-            | Self::Unplug { broker }
-            | Self::PowerCut { broker }
-            | Self::TornWrite { broker, .. }
-            | Self::Leave { broker }
-            | Self::Pause { broker }
-            | Self::Silence { broker }
-            | Self::Island { broker }
-            | Self::ClientsCut { broker }
-            | Self::Slow { broker, .. }
-            | Self::SlowDisk { broker }
-            | Self::FsyncFails { broker }
-            | Self::DiskFull { broker }
-            | Self::CutOff { broker }
-            | Self::Isolate { broker }
-            | Self::Stale { broker, .. }
-            | Self::Damaged { broker, .. }
-            | Self::Skew { broker, .. } => vec![broker],
-        }
-    }
-
     /// Applies the fault for the time `lasts`, then heals it.
     pub(crate) async fn inject(self, sim: Arc<Sim>, lasts: Duration) {
-        let from = sim.now();
-        self.apply(&sim, lasts).await;
-        let until = sim.now();
-        let disturbed = self.disturbs(&sim).into_iter().map(|broker| Disturbance { broker, from, until });
-        sim.history().disturbances.extend(disturbed);
-    }
-
-    async fn apply(self, sim: &Arc<Sim>, lasts: Duration) {
+        let sim = &sim;
         note!(sim.trace, "fault: {self:?} for {lasts:?}");
         match self {
             Self::Kill { broker, is_abrupt } => down(sim, broker, Ending::Killed { is_abrupt }, lasts).await,
@@ -221,7 +183,7 @@ impl Fault {
             Self::ClientsCut { broker } => blocked(sim, around(broker, clients(sim)), lasts).await,
             Self::Breaks { count } => {
                 for _ in 0..count {
-                    let pick = sim.chance().number();
+                    let pick = sim.chance("broken-connection", 0).number();
                     if let Some((from, to)) = sim.network.break_one(pick) {
                         note!(sim.trace, "a connection from {from} to {to} breaks");
                     }

@@ -26,8 +26,8 @@ pub use consumers::{
 pub use groups::GroupHistory;
 pub use processors::{CallEnd, DEAD_LETTER_TOPIC, ProcessorRules, WorkMetrics, WorkStep, content_hash};
 pub use producers::{
-    Content, Exchange, ExchangeKind, Failure, HeldMemory, Outcome, Overrun, ProducerHistory,
-    ProducerPromises, ProducerWorld, Queued, Sent,
+    Content, Failure, HeldMemory, Outcome, Overrun, ProducerHistory, ProducerPromises, ProducerWorld, Queued,
+    Sent,
 };
 pub use programs::{FirstInit, InputId, Instance, ProgramError};
 pub use promises::{ClusterHistory, StoredLog};
@@ -103,17 +103,6 @@ pub struct Refused {
     pub leader_epoch: i32,
     /// The offset.
     pub offset: i64,
-}
-
-/// A period in which a broker was down, disconnected or slow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Disturbance {
-    /// The broker.
-    pub broker: i32,
-    /// The time since the start of the run.
-    pub from: Duration,
-    /// [`Duration::MAX`] if it has not ended.
-    pub until: Duration,
 }
 
 /// An observed high watermark.
@@ -196,8 +185,8 @@ pub struct History {
     pub read: Vec<Read>,
     /// The steps of the consumers and of the group's members.
     pub consumers: ConsumerHistory,
-    /// The consumers that must get new records at once, with their start times.
-    pub prompt_consumers: BTreeMap<u32, Duration>,
+    /// The machines whose consumers have no setting or habit that delays their records.
+    pub prompt_consumers: BTreeSet<u32>,
     /// The events of the group's coordinator.
     pub group: GroupHistory,
     /// The starts of the programs with transactions and in the share group.
@@ -226,8 +215,8 @@ pub struct History {
     pub held: Vec<Held>,
     /// Offsets that brokers have rejected by mistake.
     pub refused: Vec<Refused>,
-    /// The periods in which brokers were not healthy.
-    pub disturbances: Vec<Disturbance>,
+    /// In a world whose only fault is one dead host: when its session has ended, so that its partitions get new leaders.
+    pub failed_over_at: Option<Duration>,
     /// The logs of all replicas by broker and partition, at the end of the run.
     pub logs: BTreeMap<(i32, i32), FinalLog>,
     /// The assigned replicas of each partition.
@@ -250,12 +239,11 @@ impl History {
             .map(|(_, sent)| sent)
     }
 
-    /// Ends the period of a broker that is running again.
-    pub fn end_disturbance(&mut self, broker: i32, now: Duration) {
-        let is_down = |known: &&mut Disturbance| (known.broker, known.until) == (broker, Duration::MAX);
-        if let Some(disturbance) = self.disturbances.iter_mut().find(is_down) {
-            disturbance.until = now;
-        }
+    /// When a high watermark first passed this offset.
+    #[must_use]
+    pub fn committed_at(&self, topic_id: Uuid, partition: i32, offset: i64) -> Option<Duration> {
+        let advances = &self.archive.logs.get(&(topic_id, partition))?.advances;
+        advances.get(advances.partition_point(|(end, _)| *end <= offset)).map(|(_, at)| *at)
     }
 
     /// Whether the broker was the leader of the partition in this epoch. A consumer may also fetch from followers (KIP-392), which may lag

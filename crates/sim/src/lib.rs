@@ -14,7 +14,8 @@
 //!    `share_worker` has the workers that read it as a queue. The `supervisor` runs the programs of these two.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
-//! 4. [`trace`] is a readable log of the run.
+//! 4. Only safety and termination fail a seed. How fast a run was depends on luck, so it only goes into the [`statistics`] of many seeds.
+//! 5. [`trace`] is a readable log of the run.
 //!
 //! Not simulated: TLS, logins, ACLs, and the code for real sockets.
 
@@ -29,7 +30,6 @@ pub mod history;
 mod memory;
 mod monitor;
 pub mod network;
-mod no_harm;
 mod operator;
 pub mod plan;
 pub mod process;
@@ -38,6 +38,7 @@ mod run;
 mod schedule;
 mod share_worker;
 pub mod sim;
+pub mod statistics;
 mod supervisor;
 pub mod swarm;
 mod tap;
@@ -45,5 +46,4 @@ pub mod trace;
 mod transactions;
 mod witness;
 
-pub use no_harm::run;
-pub use run::{Options, Report, count_panics};
+pub use run::{Options, Report, count_panics, run};

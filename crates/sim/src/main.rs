@@ -12,6 +12,7 @@ use clap::Parser;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
 use milena_sim::branches::BranchCounter;
 use milena_sim::defect::Defect;
+use milena_sim::statistics::Statistics;
 use milena_sim::swarm::Forced;
 use milena_sim::trace::TraceMode;
 use milena_sim::{Options, Report, count_panics};
@@ -49,9 +50,9 @@ struct Arguments {
     /// Turn off all features and settings that the seed's first error does not need, and list the others
     #[arg(long, requires = "seed")]
     shrink: bool,
-    /// Check in each seed that a producer which delivers everything without our inventions also does with them
-    #[arg(long)]
-    no_harm: bool,
+    /// Run each seed again without Milena's inventions, such as growing batches, and count their wins and losses
+    #[arg(long, conflicts_with = "seed")]
+    compare: bool,
     /// Count the visits of the rare branches in client and broker, and name those without a visit
     #[arg(long, conflicts_with = "logs")]
     branches: bool,
@@ -83,9 +84,6 @@ fn main() -> Result<ExitCode> {
     let mut forced = Forced::default();
     arguments.without.iter().for_each(|name| forced.turn_off(name));
     arguments.with.iter().for_each(|choice| forced.turn_on(choice));
-    if arguments.no_harm {
-        forced.turn_on("no-harm");
-    }
     let options = Options { forced, defect: arguments.defect, ..Options::default() };
     let failed = match arguments.seed {
         Some(seed) => {
@@ -103,7 +101,7 @@ fn main() -> Result<ExitCode> {
             }
             usize::from(!report.violations.is_empty())
         }
-        None => play_all(parse_range(&arguments.seeds)?, &options, arguments.jobs)?,
+        None => play_all(parse_range(&arguments.seeds)?, &options, arguments.jobs, arguments.compare)?,
     };
     if let Some(branches) = branches {
         branches.report(&mut std::io::stdout())?;
@@ -177,10 +175,12 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
     Ok(range)
 }
 
-fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> {
+fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -> Result<usize> {
     let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
     let (failed, times) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
     let coverage = Mutex::new(BTreeMap::<String, u64>::new());
+    let (statistics, mut plain) = (Mutex::new(Statistics::default()), options.clone());
+    plain.forced.turn_on("no-inventions");
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -196,6 +196,8 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> 
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
                     }
+                    let other = compares.then(|| run(seed, plain.clone()).history);
+                    statistics.lock().add(seed, &report.history, other.as_ref());
                     for what in report.visits {
                         *coverage.lock().entry(what).or_default() += 1;
                     }
@@ -209,6 +211,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize) -> Result<usize> 
     for (what, seeds) in coverage.into_inner() {
         writeln!(out, "{seeds:>7} seeds: {what}")?;
     }
+    write!(out, "{}", statistics.into_inner())?;
     let mut times = times.into_inner();
     times.sort_unstable();
     let slowest = times.iter().rev().take(5).map(|(took, seed)| format!("{seed} ({took:.1?})"));

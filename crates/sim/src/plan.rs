@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use milena_storage::FsyncPolicy;
 
-use crate::chance::Chance;
 use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
 use crate::swarm::Swarm;
@@ -116,18 +115,22 @@ pub struct Plan {
 
 impl Plan {
     /// Creates a random cluster with clients.
-    pub fn random(swarm: Swarm, chance: &mut Chance) -> Self {
+    pub fn random(swarm: Swarm) -> Self {
         use Workload::{Consumers, Group, ShareGroup, Transactions};
         let workload = swarm.pick(
             "workload",
             &[Consumers, Consumers, Consumers, Group, Group, Transactions, Transactions, ShareGroup],
         );
-        let mut plan = Self::with_consumers(swarm, workload, chance);
+        let mut plan = Self::with_consumers(swarm, workload);
         match workload {
             Consumers => {}
             Group => plan.add_group(),
-            Transactions => plan.add_transactions(chance),
-            ShareGroup => plan.add_share_group(chance),
+            Transactions => plan.add_transactions(),
+            ShareGroup => plan.add_share_group(),
+        }
+        if plan.swarm.is_failover_world() {
+            // Long enough to tell a quick recovery from one that waits for the host to return.
+            plan.faults_for = secs(22);
         }
         if plan.faults.contains(&FaultKind::AllReplaced) {
             plan.spare_ids = SPARE_IDS;
@@ -148,7 +151,7 @@ impl Plan {
         plan
     }
 
-    fn with_consumers(swarm: Swarm, workload: Workload, chance: &mut Chance) -> Self {
+    fn with_consumers(swarm: Swarm, workload: Workload) -> Self {
         let broker_count: i16 = swarm.pick("brokers", &[3, 3, 3, 3, 3, 1, 1, 2, 4, 5]);
         let brokers = i32::from(broker_count);
         let has_faults = swarm.has("faults", 85);
@@ -171,16 +174,16 @@ impl Plan {
             partitions_max: partitions,
             min_in_sync: swarm.pick("min-in-sync", &[2, 2, 2, 1, 3]).min(broker_count.unsigned_abs().into()),
             fsync,
-            session_timeout: ms(chance.pick(&[2_000, 3_000, 5_000])),
-            lag_time_max: ms(chance.pick(&[1_000, 2_000, 4_000, 30_000])),
-            latency: chance.pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
-            disk: ms(chance.pick(&[0, 0, 1, 10])),
+            session_timeout: ms(swarm.pick("session-timeout", &[2_000, 3_000, 5_000])),
+            lag_time_max: ms(swarm.pick("lag-time", &[1_000, 2_000, 4_000, 30_000])),
+            latency: swarm.chance("latency").pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
+            disk: ms(swarm.pick("disk-delay", &[0, 0, 1, 10])),
             producers: ProducerPlan::draw_all(&swarm, workload == Workload::Consumers),
             consumers: ConsumersPlan::default(),
             transactions: None,
             share: None,
             defect: None,
-            faults_for: secs(chance.range(4, 20)),
+            faults_for: secs(swarm.chance("faults-for").range(4, 20)),
             calm_for: secs(15),
             swarm,
         }
@@ -240,26 +243,27 @@ impl Plan {
     }
 
     /// Replaces the consumers with processors, writers and a reader with read_committed.
-    fn add_transactions(&mut self, chance: &mut Chance) {
-        self.shorten_times(chance);
+    fn add_transactions(&mut self) {
+        self.shorten_times();
         self.transactions = Some(TransactionPlan::draw(&self.swarm));
     }
 
     /// Replaces the consumers with a share group. A writer may add transactions to its input.
-    fn add_share_group(&mut self, chance: &mut Chance) {
-        self.shorten_times(chance);
+    fn add_share_group(&mut self) {
+        self.shorten_times();
         self.share = Some(SharePlan::draw(&self.swarm));
         self.transactions =
             Some(TransactionPlan::draw_writers(&self.swarm, self.swarm.pick("writers", &[0, 0, 1])));
     }
 
     /// Makes the run short, with quick failovers and little input. So it has many faults for its cost.
-    fn shorten_times(&mut self, chance: &mut Chance) {
+    fn shorten_times(&mut self) {
         self.producers.truncate(1);
         self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
         let longest = if self.swarm.has("long-run", 25) { 30 } else { 9 };
-        (self.faults_for, self.calm_for) = (secs(chance.range(longest / 2, longest)), secs(2));
+        self.faults_for = secs(self.swarm.chance("faults-for").range(longest / 2, longest));
+        self.calm_for = secs(2);
     }
 }
 

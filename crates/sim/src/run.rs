@@ -13,7 +13,6 @@ use milena_storage::fs::MemoryFileSystem;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::chance::Chance;
 use crate::defect::Defect;
 use crate::history::{FinalLog, Held, History, Logged, RecordId, StoredLog};
 use crate::monitor::watch_brokers;
@@ -43,8 +42,6 @@ pub struct Options {
     pub trace: TraceMode,
     /// An intentional error in the brokers.
     pub defect: Option<Defect>,
-    /// Another number gives other delays of packets and disks in the same world.
-    pub schedule: u64,
 }
 
 /// The result of a run.
@@ -79,8 +76,12 @@ pub fn count_panics() {
     }));
 }
 
-/// Runs one schedule of a seed.
-pub(crate) fn run_once(seed: u64, options: Options) -> Report {
+/// Runs a seed.
+///
+/// # Panics
+/// The system has not enough memory for a runtime.
+#[must_use]
+pub fn run(seed: u64, options: Options) -> Report {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let Ok(runtime) = runtime else { panic!("no runtime can be built") };
     PANICS.take();
@@ -91,22 +92,20 @@ pub(crate) fn run_once(seed: u64, options: Options) -> Report {
 }
 
 async fn play(seed: u64, options: Options) -> Report {
-    let mut chance = Chance::new(seed);
-    let mut plan = Plan::random(Swarm::new(seed, options.forced), &mut chance);
+    let mut plan = Plan::random(Swarm::new(seed, options.forced));
     plan.defect = options.defect;
     let trace = Trace::new(options.trace);
     note!(trace, "seed {seed}: {plan:?}");
-    let mut delays = Chance::new(chance.number() ^ options.schedule);
-    let network = Network::new(delays.fork(), plan.latency.0, plan.latency.1);
+    let network = Network::new(plan.swarm.chance("network"), plan.latency.0, plan.latency.1);
     let spares = plan.brokers.iter().map(|id| id + plan.spare_ids).filter(|_| plan.spare_ids > 0);
     let hosts = plan.brokers.iter().copied().chain(spares);
     let hosts = hosts.map(|id| Arc::new(Host::new(id, &plan))).collect();
     let disk = MemoryFileSystem::shared();
     let registry = SimulatedRegistry::open(&disk, Path::new("registry"), plan.session_timeout);
     let Ok(registry) = registry else { panic!("an empty disk in memory takes a file") };
-    let sim = Sim::new(plan, trace, network, registry, hosts, delays);
+    let sim = Sim::new(plan, trace, network, registry, hosts);
     let entered = enter(Rc::new(Surroundings(sim.clone())));
-    let mut run = Run { sim: sim.clone(), chance, producers: JoinSet::new(), others: JoinSet::new() };
+    let mut run = Run { sim: sim.clone(), producers: JoinSet::new(), others: JoinSet::new() };
     run.play().await;
     let mut history = std::mem::take(&mut *sim.history());
     run.end().await;
@@ -121,7 +120,6 @@ async fn play(seed: u64, options: Options) -> Report {
 
 struct Run {
     sim: Arc<Sim>,
-    chance: Chance,
     producers: JoinSet<()>,
     others: JoinSet<()>,
 }
@@ -131,7 +129,7 @@ impl Run {
         let sim = self.sim.clone();
         self.others.spawn(tell_of_changes(sim.clone()));
         for host in &sim.hosts {
-            let pause = self.chance.time(Duration::ZERO, Duration::from_millis(300));
+            let pause = sim.chance("start", host.id).time(Duration::ZERO, Duration::from_millis(300));
             sleep(pause).await;
             host.start(&sim).await;
         }

@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::chance::Chance;
 use crate::faults::{self, Damage, Fault, Stop};
 use crate::groups::coordinator_faults;
-use crate::history::Disturbance;
 use crate::network::MachineId;
 use crate::operator::{replicas, settings, topics};
 use crate::plan::cluster::{CONNECTION_LIMITS, REPLICATION_THROTTLES};
@@ -68,13 +67,11 @@ fn break_client_connections(sim: &Sim) {
 async fn complete_operations(sim: &Arc<Sim>) -> Result<(), &'static str> {
     let (plan, until) = (&sim.plan, Instant::now() + OPERATOR_TIMEOUT);
     if plan.faults.contains(&FaultKind::Quotas) || plan.faults.contains(&FaultKind::ConnectionLimits) {
-        let from = sim.now();
         while !lift_limits(sim).await {
             if Instant::now() > until {
                 return Err("lift its limits");
             }
         }
-        disturb_all(sim, from);
     }
     if !topics::create(sim, TOPIC, plan.partitions, &plan.cluster.topic_settings, until).await {
         return Err("create the topic");
@@ -95,11 +92,6 @@ async fn lift_limits(sim: &Sim) -> bool {
     is_lifted
 }
 
-fn disturb_all(sim: &Sim, from: Duration) {
-    let disturbed = sim.hosts.iter().map(|host| Disturbance { broker: host.id, from, until: sim.now() });
-    sim.history().disturbances.extend(disturbed);
-}
-
 /// The faults of one kind.
 struct Schedule {
     sim: Arc<Sim>,
@@ -112,6 +104,7 @@ impl Schedule {
     async fn run(mut self) {
         let (sim, until) = (Arc::clone(&self.sim), self.until);
         let pace = match self.kind {
+            FaultKind::DeadHost if sim.plan.swarm.is_failover_world() => return self.unplug_one_host().await,
             FaultKind::AtRequests if sim.plan.workload == Workload::Transactions => {
                 return broker_faults::inject(&sim, self.chance, until).await;
             }
@@ -141,6 +134,14 @@ impl Schedule {
             next_at = Instant::now().max(next_at + if are_concurrent { Duration::ZERO } else { lasts });
         }
         while under_way.join_next().await.is_some() {}
+    }
+
+    /// Lets one host die, and keeps it dead until the faults end. `checkers::failover` judges how soon the clients work again.
+    async fn unplug_one_host(mut self) {
+        sleep(self.chance.time(secs(1), secs(3))).await;
+        let broker = victim(&self.sim, &mut self.chance);
+        self.sim.history().failed_over_at = Some(self.sim.now() + self.sim.plan.session_timeout);
+        Fault::Unplug { broker }.inject(self.sim, self.until.saturating_duration_since(Instant::now())).await;
     }
 
     fn duration(&self, chance: &mut Chance) -> Duration {
@@ -200,7 +201,7 @@ impl Schedule {
     }
 
     async fn operate(&self, round: u32, broker: i32, lasts: Duration, chance: &mut Chance) {
-        let (sim, until, from) = (&self.sim, self.until, self.sim.now());
+        let (sim, until) = (&self.sim, self.until);
         let (plan, swarm) = (&sim.plan, &sim.plan.swarm);
         match self.kind {
             FaultKind::StaleMetadata => {
@@ -239,7 +240,6 @@ impl Schedule {
                 }
                 sleep(lasts).await;
                 while !lift_limits(sim).await && Instant::now() < until {}
-                disturb_all(sim, from);
             }
             _ => {}
         }

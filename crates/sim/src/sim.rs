@@ -3,7 +3,7 @@
 mod host;
 mod observer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use milena_broker::simulation::{BoxFuture, ReplicaView, SimulatedBroker, SimulatedRegistry, Stream, World};
 use milena_protocol::ApiKey;
 use milena_storage::{LogConfig, LogReader};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::{Notify, broadcast};
 use tokio::time::Instant;
 
@@ -67,7 +67,7 @@ pub struct Sim {
     observer: Mutex<Observer>,
     /// The clients that have connected to a broker.
     clients: Mutex<BTreeSet<MachineId>>,
-    chance: Mutex<Chance>,
+    chances: Mutex<BTreeMap<(&'static str, i32), Chance>>,
     visits: Mutex<BTreeSet<String>>,
 }
 
@@ -80,7 +80,6 @@ impl Sim {
         network: Network,
         registry: SimulatedRegistry,
         hosts: Vec<Arc<Host>>,
-        chance: Chance,
     ) -> Arc<Self> {
         Arc::new(Self {
             plan,
@@ -95,7 +94,7 @@ impl Sim {
             history: Mutex::default(),
             observer: Mutex::default(),
             clients: Mutex::default(),
-            chance: Mutex::new(chance),
+            chances: Mutex::default(),
             visits: Mutex::default(),
         })
     }
@@ -123,9 +122,13 @@ impl Sim {
         self.visits.lock().clone()
     }
 
-    /// The generator for parts of the run without their own one.
-    pub fn chance(&self) -> MutexGuard<'_, Chance> {
-        self.chance.lock()
+    /// The generator for one purpose on one machine. A draw for another purpose or machine does not shift its numbers.
+    pub fn chance(&self, purpose: &'static str, machine: i32) -> MappedMutexGuard<'_, Chance> {
+        let _uncharged = Charged::to_nobody();
+        let create = || self.plan.swarm.chance(&format!("{purpose}@{machine}"));
+        MutexGuard::map(self.chances.lock(), |chances| {
+            chances.entry((purpose, machine)).or_insert_with(create)
+        })
     }
 
     /// The current phase.
@@ -242,11 +245,11 @@ impl World for Surroundings {
 
     fn blocking_delay(&self, broker: i32) -> Duration {
         let slowest = self.0.host(broker).map_or(Duration::ZERO, |host| host.disk_delay());
-        if slowest.is_zero() { slowest } else { self.0.chance().time(Duration::ZERO, slowest) }
+        if slowest.is_zero() { slowest } else { self.0.chance("disk", broker).time(Duration::ZERO, slowest) }
     }
 
-    fn random(&self, _broker: i32) -> u64 {
-        self.0.chance().number()
+    fn random(&self, broker: i32) -> u64 {
+        self.0.chance("broker", broker).number()
     }
 
     fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader) {
@@ -258,7 +261,8 @@ impl World for Surroundings {
     }
 
     fn preempt(&self, broker: i32) {
-        let is_due = self.0.plan.cluster.is_preempted && self.0.chance().one_in(PREEMPTION_ODDS);
+        let is_due =
+            self.0.plan.cluster.is_preempted && self.0.chance("preemption", broker).one_in(PREEMPTION_ODDS);
         let host = self.0.host(broker).filter(|_| is_due);
         if let Some(maintenance) = host.and_then(|host| host.with_broker(SimulatedBroker::maintenance)) {
             maintenance.run();

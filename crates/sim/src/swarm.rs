@@ -35,7 +35,7 @@ const THEMES: [(&str, &[&str]); 8] = [
             "/timestamps",
         ],
     ),
-    ("links", &["link/narrow", "link/changes", "link/lasting", "link/size-limit", "/floods", "no-harm"]),
+    ("links", &["link/narrow", "link/changes", "link/lasting", "link/size-limit", "/floods"]),
     (
         "addresses",
         &["stale-metadata", "isolation", "reassignment", "wire/moved", "wire/swapped", "wire/silent"],
@@ -70,6 +70,13 @@ const THEMES: [(&str, &[&str]); 8] = [
 ];
 /// The least share of a theme's seeds that have each of its features, in percent.
 const THEME_PERCENT: u64 = 60;
+
+/// The choice of a world in which one host dies and nothing else is wrong. A quick recovery is only promised there.
+const FAILOVER_WORLD: &str = "failover-world";
+/// The choices that are on in that world, and the prefixes of those that the seed still draws. All others are off.
+const FAILOVER_FAULTS: [&str; 2] = ["faults", "fault/dead-host"];
+const FAILOVER_CHOICES: [&str; 5] =
+    ["producer-0", "consumer-0", "partitions", "session-timeout", "disk-delay"];
 
 /// Choices that do not depend on the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -118,6 +125,7 @@ pub struct Swarm {
     seed: u64,
     forced: Arc<Forced>,
     theme: &'static [&'static str],
+    is_failover_world: bool,
     choices: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -125,11 +133,35 @@ impl Swarm {
     /// Creates the choices of a seed.
     #[must_use]
     pub fn new(seed: u64, forced: Forced) -> Self {
-        let mut swarm = Self { seed, forced: Arc::new(forced), theme: &[], choices: Arc::default() };
+        let mut swarm = Self {
+            seed,
+            forced: Arc::new(forced),
+            theme: &[],
+            is_failover_world: false,
+            choices: Arc::default(),
+        };
+        // A world that the caller has chosen must stay as it is.
+        let is_chosen =
+            swarm.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
+        let percent = if is_chosen { 0 } else { 6 };
+        swarm.is_failover_world = swarm.has(FAILOVER_WORLD, percent);
         let names: Vec<_> = THEMES.iter().flat_map(|(name, _)| ["none", name]).collect();
         let drawn = swarm.pick("theme", &names);
         swarm.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
         swarm
+    }
+
+    /// Whether one host dies, and nothing else is wrong.
+    #[must_use]
+    pub fn is_failover_world(&self) -> bool {
+        self.is_failover_world
+    }
+
+    /// Whether a choice is on, if that does not depend on the seed.
+    fn is_fixed(&self, name: &str) -> Option<bool> {
+        let is_drawn =
+            !self.is_failover_world || FAILOVER_CHOICES.iter().any(|start| name.starts_with(start));
+        self.forced.is_on(name).or_else(|| (!is_drawn).then(|| FAILOVER_FAULTS.contains(&name)))
     }
 
     /// The share of the seeds with this theme in which a choice is on, at least.
@@ -140,15 +172,22 @@ impl Swarm {
     /// Returns a generator that depends only on the seed and on `name`.
     #[must_use]
     pub fn chance(&self, name: &str) -> Chance {
+        self.stream("chance", name)
+    }
+
+    /// Each kind of draw has its own stream for a name. Otherwise a rare feature, which is on only if its first random number is small,
+    /// would draw the share of its settings from that same small number, and always get the fewest of them.
+    fn stream(&self, kind: &str, name: &str) -> Chance {
         let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        Chance::new(name.bytes().fold(Chance::new(self.seed).number(), hash))
+        let bytes = kind.bytes().chain([0]).chain(name.bytes());
+        Chance::new(bytes.fold(Chance::new(self.seed).number(), hash))
     }
 
     /// Whether a feature is on, as it is in `percent` % of the seeds.
     #[must_use]
     pub fn has(&self, name: &str, percent: u64) -> bool {
         let percent = percent.max(self.least_percent(name));
-        let is_on = self.forced.is_on(name).unwrap_or_else(|| self.chance(name).percent(percent));
+        let is_on = self.is_fixed(name).unwrap_or_else(|| self.stream("feature", name).percent(percent));
         if is_on {
             self.note(name, ON);
         }
@@ -162,13 +201,13 @@ impl Swarm {
     /// `items` is empty, or the forced value is none of them.
     pub fn pick<T: Copy + Debug>(&self, name: &str, items: &[T]) -> T {
         let label = |item: &T| letters(&format!("{item:?}"));
-        let item = match (self.forced.is_on(name), self.forced.value(name)) {
+        let item = match (self.is_fixed(name), self.forced.value(name)) {
             (Some(false), _) => items[0],
             (_, Some(value)) => match items.iter().find(|item| label(item) == letters(value)) {
                 Some(item) => *item,
                 None => panic!("{name} is one of {items:?}, not {value}"),
             },
-            (_, None) => self.chance(name).pick(items),
+            (_, None) => self.stream("pick", name).pick(items),
         };
         if label(&item) != label(&items[0]) {
             self.note(name, &label(&item));
@@ -180,16 +219,16 @@ impl Swarm {
     #[must_use]
     pub fn settings(&self, owner: &str, table: &[Setting]) -> Drawn {
         // Some seeds keep nearly all defaults, as most users do.
-        let share = self.chance(owner).pick(&[25, 100, 100, 200]);
+        let share = self.stream("share", owner).pick(&[25, 100, 100, 200]);
         let mut drawn = Drawn::default();
         for setting in table {
             let name = format!("{owner}/{}", setting.name);
-            let mut chance = self.chance(&name);
+            let mut chance = self.stream("setting", &name);
             // The tables with the far ends of ranges stay rare.
             let least = if setting.percent >= 10 { self.least_percent(&name) * 100 } else { 0 };
             let is_drawn =
                 chance.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
-            if !self.forced.is_on(&name).unwrap_or(is_drawn) {
+            if !self.is_fixed(&name).unwrap_or(is_drawn) {
                 continue;
             }
             if let Some(value) =
@@ -382,6 +421,15 @@ mod tests {
             swarm.choices().iter().for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
             assert_eq!(play(&Swarm::new(seed + 1, forced)), world);
         }
+    }
+
+    #[test]
+    fn rare_feature_gets_as_many_settings_as_any_other() {
+        let swarms = (0..4_000).map(|seed| Swarm::new(seed, Forced::default()));
+        let with_feature: Vec<_> = swarms.filter(|swarm| swarm.has("rare", 10)).collect();
+        let has_setting = |swarm: &&Swarm| swarm.settings("rare", TABLE).get("acks").is_some();
+        let percent = with_feature.iter().filter(has_setting).count() * 100 / with_feature.len();
+        assert!((15..=28).contains(&percent), "{percent} % instead of about 21 %");
     }
 
     #[test]

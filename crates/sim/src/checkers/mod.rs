@@ -6,10 +6,10 @@ mod cluster_tests;
 pub mod consumed;
 #[cfg(test)]
 mod consumer_tests;
-pub mod delayed;
 pub mod durability;
 mod evidence;
 pub mod exactly_once;
+pub mod failover;
 pub mod group;
 pub mod high_watermark;
 pub mod incarnations;
@@ -25,14 +25,11 @@ mod processor_tests;
 mod producer_tests;
 pub mod producers;
 pub mod program_errors;
-pub mod refreshes;
 pub mod replicas;
 pub mod share_group;
-mod shortfall;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::shortfall::{has_lost_nothing, shortfalls};
 use crate::history::History;
 
 /// All errors in a history.
@@ -44,7 +41,7 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(consumed::check(history));
     violations.extend(positions::check(history));
     violations.extend(processor::check(history));
-    violations.extend(delayed::check(history));
+    violations.extend(failover::check(history));
     violations.extend(exactly_once::check(history));
     violations.extend(group::check(history));
     violations.extend(program_errors::check(history));
@@ -55,7 +52,6 @@ pub fn check(history: &mut History) -> Vec<String> {
     violations.extend(incarnations::check(history));
     violations.extend(replicas::check(history));
     violations.extend(producers::check(history));
-    violations.extend(refreshes::check(history));
     violations.extend(liveness::check(history));
     violations
 }

@@ -12,43 +12,32 @@ use crate::history::{History, Outcome, RecordId, Sent};
 
 pub(super) fn check(history: &History) -> Vec<String> {
     let conditions = Conditions::of_all(history);
-    let is_once = |producer| conditions.get(&producer).is_some_and(is_written_once);
-    let has_order = |sent: &Sent, place: &Place| {
-        conditions
-            .get(&place.record.producer)
-            .is_some_and(|conditions| has_order(sent, place, conditions, history))
-    };
-    find(history, is_once, has_order).into_iter().map(|(_, violation)| violation).collect()
-}
-
-/// Finds the duplicates of the producers for which `is_once` is true, and the overtaken records among those that have an order.
-pub(super) fn find(
-    history: &History,
-    is_once: impl Fn(u32) -> bool,
-    has_order: impl Fn(&Sent, &Place) -> bool,
-) -> Vec<(u32, String)> {
-    let mut found = Vec::new();
+    let mut violations = Vec::new();
     let mut seen: BTreeMap<(Uuid, RecordId), Place> = BTreeMap::new();
     // By topic, partition, machine and producer: the last record that has an order.
     let mut last: BTreeMap<(Uuid, i32, u32, u32), (u64, Place)> = BTreeMap::new();
     for place in places(history).filter(|place| !place.is_lost) {
         let Place { topic_id, partition, record, .. } = place;
+        let Some(conditions) = conditions.get(&record.producer) else { continue };
         if let Some(before) = seen.insert((topic_id, record), place)
-            && is_once(record.producer)
+            && is_written_once(conditions)
         {
-            found.push((record.producer, format!("twice: {before:?} and {place:?}")));
+            violations.push(format!("twice: {before:?} and {place:?}"));
             continue;
         }
-        let sent = history.sent.get(&record).filter(|sent| sent.is_placed && has_order(sent, &place));
+        let sent = history
+            .sent
+            .get(&record)
+            .filter(|sent| sent.is_placed && has_order(sent, &place, conditions, history));
         if let Some(queued) = sent.and_then(|sent| sent.queued)
             && let Some((order, before)) =
                 last.insert((topic_id, partition, record.producer, queued.client), (queued.order, place))
             && order > queued.order
         {
-            found.push((record.producer, format!("out of order: {place:?} was queued before {before:?}")));
+            violations.push(format!("out of order: {place:?} was queued before {before:?}"));
         }
     }
-    found
+    violations
 }
 
 fn is_written_once(conditions: &Conditions<'_>) -> bool {

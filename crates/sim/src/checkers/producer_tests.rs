@@ -5,11 +5,9 @@ use milena::ErrorKind;
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
-use super::{acknowledged, order, producers, refreshes};
-use crate::history::{
-    Exchange, ExchangeKind, Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent,
-};
-use crate::plan::{TOPIC, ms, secs};
+use super::{acknowledged, failover, order, producers};
+use crate::history::{Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent};
+use crate::plan::{TOPIC, secs};
 
 const TOPIC_ID: Uuid = Uuid([2; 16]);
 
@@ -22,7 +20,7 @@ fn history(log: &[u64]) -> History {
     let promises = &mut machine.promises;
     (promises.acks, promises.is_idempotent, promises.retries) = (-1, true, 1_000);
     (promises.time_to_deliver, promises.recovery_time) = (secs(60), Some(secs(5)));
-    (promises.max_request_size, promises.metadata_max_idle) = (1_000, secs(300));
+    promises.max_request_size = 1_000;
     for number in 0..3 {
         let (id, at) = (RecordId { producer: 0, number }, secs(number));
         let outcome = Outcome::Acknowledged { partition: Some(0), offset: None };
@@ -75,32 +73,11 @@ fn end_late(history: &mut History) {
     machine(history).overruns.push(Overrun { call: "send", deadline: secs(3), ended_at: secs(5) });
 }
 
-/// Repeats these messages with broker 1, after the last record.
-fn repeat(history: &mut History, kinds: &[ExchangeKind]) {
-    let exchanges = (50..90).zip(kinds.iter().cycle()).map(|(tenths, kind)| Exchange {
-        at: ms(tenths * 100),
-        broker: 1,
-        kind: kind.clone(),
-    });
-    machine(history).exchanges.extend(exchanges);
-}
-
-fn refresh_after_refusals(history: &mut History, brokers: Vec<i32>) {
-    repeat(
-        history,
-        &[
-            ExchangeKind::Metadata { brokers },
-            ExchangeKind::Refusal,
-            ExchangeKind::Refresh { may_create: false },
-        ],
-    );
-}
-
-fn create_when_idle(history: &mut History) {
-    repeat(
-        history,
-        &[ExchangeKind::Refresh { may_create: true }, ExchangeKind::Metadata { brokers: vec![1] }],
-    );
+/// The records are committed at this time, after a failover at 3 s.
+fn commit_after_failover(history: &mut History, seconds: u64) {
+    history.failed_over_at = Some(secs(3));
+    machine(history).promises.failover_time = Some(secs(1));
+    history.archive.log_mut(TOPIC, TOPIC_ID, 0).advances[0].1 = secs(seconds);
 }
 
 #[test]
@@ -154,16 +131,14 @@ fn checkers_of_producers_find_exactly_the_error() {
         (ALL, |history| machine(history).largest_request = 1_001, "a request above max.request.size"),
         (ALL, |history| machine(history).memory.peak = 1 << 20, "too much memory"),
         (ALL, |history| machine(history).memory.at_end = 1 << 20, "memory is not freed"),
-        (ALL, |history| machine(history).unknown_topics.push((secs(5), secs(3))), "a forgotten topic"),
         (ALL, |history| machine(history).has_recovered = false, "silent"),
-        (ALL, create_when_idle, "an idle producer creates the topic"),
-        (ALL, |history| refresh_after_refusals(history, vec![1, 2]), "all refreshes go to a refusing broker"),
-        (ALL, |history| refresh_after_refusals(history, vec![1]), ""),
+        (ALL, |history| commit_after_failover(history, 6), ""),
+        (ALL, |history| commit_after_failover(history, 7), "slow failover"),
     ];
     for (index, (log, change, expected)) in cases.iter().enumerate() {
         let mut history = history(log);
         change(&mut history);
-        let violations = [acknowledged::check, order::check, producers::check, refreshes::check]
+        let violations = [acknowledged::check, order::check, producers::check, failover::check]
             .map(|check| check(&history))
             .concat();
         let kinds: Vec<_> = violations.iter().filter_map(|violation| violation.split(':').next()).collect();

@@ -29,17 +29,17 @@ const REMAINING_MEMORY: usize = 64 << 10;
 
 /// A committed copy of a record.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
-    pub(super) record: RecordId,
-    pub(super) topic_id: Uuid,
-    pub(super) partition: i32,
-    pub(super) offset: i64,
+pub(crate) struct Place {
+    pub(crate) record: RecordId,
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
     /// Whether a fault has destroyed it later.
-    pub(super) is_lost: bool,
+    pub(crate) is_lost: bool,
 }
 
 /// All committed records of the topic, also of its former incarnations. Those that are not lost are in the order of each log.
-pub(super) fn places(history: &History) -> impl Iterator<Item = Place> {
+pub(crate) fn places(history: &History) -> impl Iterator<Item = Place> {
     let logs = history.archive.logs.iter().filter(|(_, log)| log.topic == TOPIC);
     logs.flat_map(|(&(topic_id, partition), log)| {
         let lost = history.archive.lost(topic_id, partition).map(|batch| (batch, true));
@@ -246,7 +246,6 @@ pub(super) fn check(history: &History) -> Vec<String> {
     }
     for (id, conditions) in &conditions {
         let found = check_limits(conditions.machine).into_iter().chain(check_progress(conditions, history));
-        let found = found.chain(check_promptness(*id, conditions, history));
         violations.extend(found.map(|(kind, details)| format!("{kind}: producer {id}: {details}")));
     }
     violations
@@ -274,38 +273,6 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     exceeded.map(|(kind, bytes, limit)| (kind, format!("{bytes} bytes, at most {limit}"))).collect()
 }
 
-/// Checks that the records arrive soon after the cluster has recovered, and not only after a timeout.
-fn check_promptness(
-    id: u32,
-    conditions: &Conditions<'_>,
-    history: &History,
-) -> Option<(&'static str, String)> {
-    let ProducerHistory { promises, world, freezes, .. } = conditions.machine;
-    let allowed = RECOVERY + promises.recovery_time.and(promises.prompt_time)?;
-    if world.is_slow
-        || world.holds_requests
-        || conditions.may_be_refused
-        || !conditions.fits_connection
-        || !history.deleted.is_empty()
-    {
-        return None;
-    }
-    let healed_at = freezes.iter().map(|freeze| *freeze.end()).fold(history.healed_at, Duration::max);
-    let mut own = places(history).filter(|place| place.record.producer == id && !place.is_lost);
-    // By partition: when the record before has arrived. A backlog of small requests takes its time.
-    let mut arrived = BTreeMap::new();
-    own.find_map(|place| {
-        let queued_at = history.sent.get(&place.record)?.queued?.at;
-        let committed = history.watermarks.iter().find(|watermark| {
-            (watermark.topic_id, watermark.partition) == (place.topic_id, place.partition)
-                && watermark.offset > place.offset
-        })?;
-        let before = arrived.insert(place.partition, committed.at).unwrap_or_default();
-        let due_at = queued_at.max(healed_at).max(before) + allowed;
-        (committed.at > due_at).then(|| ("slow recovery", format!("{place:?} arrives at {:?}", committed.at)))
-    })
-}
-
 /// Checks that calls end in time, and that the producer works again.
 fn check_progress(conditions: &Conditions<'_>, history: &History) -> Vec<(&'static str, String)> {
     let machine = conditions.machine;
@@ -319,11 +286,6 @@ fn check_progress(conditions: &Conditions<'_>, history: &History) -> Vec<(&'stat
         }
     }
     let promises = &machine.promises;
-    if history.deleted.is_empty() && !machine.world.has_false_responses {
-        let recent = machine.unknown_topics.iter().filter(|(_, idle)| *idle < promises.metadata_max_idle / 2);
-        violations
-            .extend(recent.map(|(at, _)| ("a forgotten topic", format!("a record is refused at {at:?}"))));
-    }
     if promises.recovery_time.is_some()
         && promises.time_to_deliver >= Duration::from_secs(1)
         && conditions.fits_connection

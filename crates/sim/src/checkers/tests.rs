@@ -6,9 +6,7 @@ use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
 
 use super::check;
-use crate::history::{
-    Disturbance, FinalLog, Held, History, Leader, Logged, Read, RecordId, Refused, Watermark,
-};
+use crate::history::{FinalLog, Held, History, Leader, Logged, Read, RecordId, Refused, Watermark};
 
 /// The topic that exists at the end.
 const TOPIC: Uuid = Uuid([2; 16]);
@@ -71,7 +69,7 @@ fn held(broker: i32, topic_id: Uuid) -> Held {
 fn fine() -> History {
     let offset = |number: u64| i64::try_from(number).unwrap_or(0);
     let mut history = History {
-        prompt_consumers: [(1, at(0))].into(),
+        prompt_consumers: [1].into(),
         watermarks: vec![watermark(1, 1, 1), watermark(1, 2, 3)],
         consumer_watermarks: [(1, vec![watermark(1, 1, 1), watermark(1, 2, 3)])].into(),
         leaders: vec![leader(DELETED, 2), leader(TOPIC, 1)],
@@ -114,29 +112,12 @@ fn checker_finds_a_refused_offset_that_was_visible() {
 }
 
 #[test]
-fn checker_finds_a_late_record_without_a_fault() {
-    let late = |history: &mut History| {
-        history.healed_at = at(20);
-        history.watermarks.push(watermark(1, 12, 3));
-        history.read[2].at = at(19);
-    };
-    finds("late", late);
-    // It may be late if the leader or another source is not healthy, or if the leader or the consumer has just started.
-    let reasons: [fn(&mut History); 4] = [
-        |history| {
-            history.consumer_watermarks.entry(1).or_default().push(watermark(2, 3, 2));
-            history.disturbances.push(Disturbance { broker: 2, from: at(5), until: at(14) });
-        },
-        |history| history.disturbances.push(Disturbance { broker: 1, from: at(13), until: at(14) }),
-        |history| history.leaders[1].at = at(11),
-        |history| history.prompt_consumers = [(1, at(11))].into(),
-    ];
-    for reason in reasons {
-        let mut history = fine();
-        late(&mut history);
-        reason(&mut history);
-        assert_eq!(check(&mut history), Vec::<String>::new());
-    }
+fn checker_finds_a_consumer_that_is_slow_after_a_failover() {
+    finds("slow failover", |history| {
+        history.archive.log_mut("orders", TOPIC, 0).advances.push((3, at(2)));
+        history.failed_over_at = Some(at(4));
+        history.read[2].at = at(10);
+    });
 }
 
 #[test]

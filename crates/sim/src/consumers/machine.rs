@@ -52,7 +52,7 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
         is_member && sim.plan.consumers.has(Habit::ClosesLast) && machine == sim.plan.consumer_ids().start;
     sim.history().consumers.changing_machines += usize::from(closes_last);
     if plan.is_prompt && sim.plan.consumers.habits.is_empty() {
-        sim.history().prompt_consumers.insert(machine, sim.now());
+        sim.history().prompt_consumers.insert(machine);
     }
     if sim.plan.consumers.has_backlog {
         sim.history().consumers.changing_machines += 1;

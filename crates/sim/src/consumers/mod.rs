@@ -27,11 +27,6 @@ use crate::sim::Sim;
 /// Starts the machines of the consumers. They run until the tasks are dropped.
 pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
     let plan = &sim.plan.consumers;
-    sim.history().consumers.has_steady_backlog = plan.has_backlog
-        && !sim.plan.has_faults
-        && plan.habits.is_empty()
-        && plan.coordinator.is_none()
-        && plan.machines.iter().all(|machine| machine.extreme.is_none());
     if let Some(coordinator) = &plan.coordinator {
         let is_set = |name| coordinator.settings.get(name).is_some();
         let expected = &mut sim.history().consumers.expected_errors;

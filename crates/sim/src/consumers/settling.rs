@@ -113,14 +113,6 @@ fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
 
 /// Records the final positions, or why the consumers have not settled.
 pub(crate) fn collect(sim: &Sim) {
-    let delays = ["link/", "wire/", "quota", "stale"];
-    // A connection that falls silent is in the history, with its time.
-    let may_delay = |name: &String| {
-        delays.iter().any(|part| name.contains(part)) && name != "wire/moved" && name != "wire/silent"
-    };
-    if sim.plan.swarm.choices().keys().any(may_delay) {
-        sim.history().prompt_consumers.clear();
-    }
     sim.history().consumers.has_old_brokers =
         sim.plan.swarm.choices().keys().any(|name| name.starts_with("versions"));
     if let Some(reason) = unsettled(sim) {

@@ -46,7 +46,7 @@ impl Damage {
         stop(sim, host, how).await;
         if self != Self::ChangedByte || has_crashed {
             sim.note_disk_loss(host.id, !matches!(self, Self::Emptied | Self::LostLog));
-            let mut chance = sim.chance().fork();
+            let mut chance = sim.chance("damage", broker).fork();
             // Another fault may make the disk fail.
             let result = self.destroy(host, &mut chance);
             note!(sim.trace, "the disk of b{}: {self:?} {result:?}", host.id);

@@ -15,7 +15,7 @@ const SPREAD: Duration = Duration::from_millis(300);
 
 /// Stops the cluster for the time `lasts`. If `is_wiped`, it returns as a new cluster without topics.
 pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Duration) {
-    let mut chance = sim.chance().fork();
+    let mut chance = sim.chance("outage", 0).fork();
     let spread = chance.pick(&[Duration::ZERO, SPREAD]);
     let mut stopping = JoinSet::new();
     for host in &sim.hosts {

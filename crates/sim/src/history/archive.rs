@@ -100,6 +100,8 @@ pub struct ArchivedLog {
     pub batches: Vec<RecordBatch>,
     /// The offset after them.
     pub end_offset: i64,
+    /// Each end offset that was higher than all before it, with its time.
+    pub advances: Vec<(i64, Duration)>,
     /// The newest epoch of a leader.
     pub leader_epoch: i32,
     /// The losses, oldest first.
@@ -125,6 +127,9 @@ impl ArchivedLog {
             compactable.add(&batch, at);
         }
         self.end_offset = batch.header().next_offset();
+        if self.advances.last().is_none_or(|(end, _)| *end < self.end_offset) {
+            self.advances.push((self.end_offset, at));
+        }
         self.batches.push(batch);
     }
 

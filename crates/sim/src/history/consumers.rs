@@ -249,8 +249,6 @@ pub struct ConsumerHistory {
     pub side_topic_ids: BTreeSet<Uuid>,
     /// The errors that the brokers' settings explain.
     pub expected_errors: Vec<ErrorCode>,
-    /// Whether one consumer catches up, without faults, habits and extreme settings. Only its link then decides when records arrive.
-    pub has_steady_backlog: bool,
     /// Whether brokers may lack a version that a consumer needs.
     pub has_old_brokers: bool,
     /// The number of machines that have no running consumer, or that will close theirs once more.

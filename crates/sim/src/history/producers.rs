@@ -129,16 +129,10 @@ pub struct ProducerPromises {
     pub buffer_memory: usize,
     /// `delivery.timeout.ms` without `linger.ms`.
     pub time_to_deliver: Duration,
-    /// `metadata.max.idle.ms`.
-    pub metadata_max_idle: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
     pub recovery_time: Option<Duration>,
-    /// How long it may need to notice that, if it does not wait for request.timeout.ms (unhealthy_36).
-    pub prompt_time: Option<Duration>,
-    /// Whether the program has set milena.suspect.memory.percent, and so wants records to be refused early.
-    pub has_own_suspect_limit: bool,
-    /// Whether it has set milena.take.back.duplicates, and has no idempotence.
-    pub accepts_duplicates: bool,
+    /// How long it may need to find a new leader after a host has died (unhealthy_40). `None` if its settings make it wait for a timeout.
+    pub failover_time: Option<Duration>,
 }
 
 /// The properties of the world that a producer's promises depend on.
@@ -148,12 +142,6 @@ pub struct ProducerWorld {
     pub brokers: usize,
     /// Whether the run has any fault.
     pub has_faults: bool,
-    /// Whether a response may contain an error that the broker has not returned, or outdated metadata.
-    pub has_false_responses: bool,
-    /// Whether a connection may fall silent at any request, also in its handshake, or a quota may hold it for long.
-    pub holds_requests: bool,
-    /// Whether a connection to a healthy broker may break or be late.
-    pub has_bad_connections: bool,
     /// Whether the link may need longer for a burst than the producer waits.
     pub is_slow: bool,
     /// The size of a request above which a broker or a proxy closes the connection.
@@ -173,34 +161,6 @@ pub struct Overrun {
     pub deadline: Duration,
     /// When the call ended.
     pub ended_at: Duration,
-}
-
-/// A message between a producer and a broker that concerns its metadata.
-#[derive(Debug, Clone)]
-pub struct Exchange {
-    /// The time since the start of the run.
-    pub at: Duration,
-    /// The broker.
-    pub broker: i32,
-    /// The message.
-    pub kind: ExchangeKind,
-}
-
-/// The kinds of an [`Exchange`].
-#[derive(Debug, Clone)]
-pub enum ExchangeKind {
-    /// A metadata request.
-    Refresh {
-        /// Whether the broker may create the topic.
-        may_create: bool,
-    },
-    /// A metadata response.
-    Metadata {
-        /// The brokers in it.
-        brokers: Vec<i32>,
-    },
-    /// A produce response with an error that outdated metadata can cause.
-    Refusal,
 }
 
 /// Bytes that a process has allocated and not freed.
@@ -229,10 +189,6 @@ pub struct ProducerHistory {
     pub freezes: Vec<RangeInclusive<Duration>>,
     /// The calls that ended late.
     pub overruns: Vec<Overrun>,
-    /// When a call was refused for lack of metadata, and how long before that the producer had queued a record.
-    pub unknown_topics: Vec<(Duration, Duration)>,
-    /// Its messages that concern the metadata, oldest first.
-    pub exchanges: Vec<Exchange>,
     /// The size of its largest request with several records.
     pub largest_request: usize,
     /// The size of its largest batch with several records.

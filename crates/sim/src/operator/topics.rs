@@ -24,7 +24,7 @@ pub(crate) async fn create(sim: &Sim, name: &str, partitions: i32, settings: &Dr
     let exists = || sim.registry.cluster_state().topics.contains_key(name);
     while !exists() && Instant::now() < until {
         let alive = i16::try_from(live_brokers(sim).len()).unwrap_or(i16::MAX);
-        let id = Uuid((u128::from(sim.chance().number()) | 1 << 100).to_be_bytes());
+        let id = Uuid((u128::from(sim.chance("topic-id", 0).number()) | 1 << 100).to_be_bytes());
         let topic = CreateTopic {
             name: name.to_owned(),
             id,

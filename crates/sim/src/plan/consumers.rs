@@ -258,7 +258,7 @@ impl ConsumersPlan {
         if self.has_backlog {
             machine.topics = SUBSCRIPTIONS[0];
             ["fetch.max.bytes", "max.partition.fetch.bytes"].iter().for_each(|name| settings.remove(name));
-            if swarm.has("fixed-fetches", 0) {
+            if swarm.has("no-inventions", 0) {
                 settings.set("max.partition.fetch.bytes", 1 << 20);
             }
         } else if is_busy {

@@ -233,10 +233,10 @@ impl ProducerPlan {
 
     /// The same without the timeouts. `None` if the settings make the client wait for them.
     #[must_use]
-    pub fn prompt_time(&self) -> Option<Duration> {
+    pub fn failover_time(&self) -> Option<Duration> {
         let floor = self.config.client.suspicion_floor;
         let is_prompt = self.config.idempotence && !floor.is_zero() && floor <= Duration::from_millis(500);
-        is_prompt.then(|| clients::backoff_time(&self.settings) + self.config.linger)
+        (is_prompt && self.can_work()).then(|| clients::backoff_time(&self.settings) + self.config.linger)
     }
 
     /// Whether the built-in partitioner selects the partition of a record by its key.

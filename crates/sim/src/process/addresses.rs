@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::history::Disturbance;
 use crate::sim::{Phase, Sim, broker_named};
 
 /// Where an address leads.
@@ -116,7 +115,5 @@ impl Addresses {
             None => pending().await,
         }
         self.sim.visit("wire: a connection fell silent");
-        let now = self.sim.now();
-        self.sim.history().disturbances.push(Disturbance { broker, from: now, until: now });
     }
 }

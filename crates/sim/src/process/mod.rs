@@ -22,7 +22,6 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-pub(crate) use self::proxy::has_false_responses;
 use self::socket::Sockets;
 use crate::chance::Chance;
 use crate::memory::{Account, Charged};
@@ -73,7 +72,7 @@ impl Process {
     pub fn start(sim: &Arc<Sim>, id: u32, program: impl Future<Output = ()> + Send + 'static) -> Self {
         let _uncharged = Charged::to_nobody();
         let state = State {
-            chance: sim.chance().fork(),
+            chance: sim.chance("process", id.cast_signed()).fork(),
             freezes: 0,
             has_crashed: false,
             frozen_tasks: Vec::new(),

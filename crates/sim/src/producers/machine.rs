@@ -41,8 +41,6 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
         }
     }
     process.ended().await;
-    // The process has drawn the faults of its connections only now.
-    ledger.update_machine(|machine| machine.world = world(&sim));
 }
 
 /// The maximum time from the end of the input until the program has ended.
@@ -70,31 +68,17 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         max_request_size: config.max_request_size,
         buffer_memory: config.buffer_memory,
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
-        metadata_max_idle: config.client.metadata_max_idle,
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
-        has_own_suspect_limit: plan.settings.get("milena.suspect.memory.percent").is_some(),
-        accepts_duplicates: !config.idempotence
-            && plan.settings.get("milena.take.back.duplicates") == Some("true"),
-        // A rebootstrap waits for the timeout of the requests in flight (docs/limits.md).
-        prompt_time: plan.prompt_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)).map(|time| {
-            let is_replaced = sim.plan.faults.contains(&FaultKind::AllReplaced);
-            if is_replaced { time + config.client.request_timeout } else { time }
-        }),
+        failover_time: plan.failover_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)),
     }
 }
 
 fn world(sim: &Sim) -> ProducerWorld {
     let of_brokers = |name| sim.plan.cluster.broker_settings.number(name);
     let request_limit = of_brokers("socket.request.max.bytes").and_then(|limit| usize::try_from(limit).ok());
-    let has = |prefix| sim.plan.swarm.choices().keys().any(|name| name.starts_with(prefix));
     ProducerWorld {
         brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
-        has_false_responses: crate::process::has_false_responses(&sim.plan) || has("fault/stale-metadata"),
-        holds_requests: has("wire/lost-requests") || has("fault/quotas"),
-        has_bad_connections: has("wire/")
-            || has("fault/broken-connections")
-            || has("fault/connection-limits"),
         is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),
         request_limit: request_limit
             .into_iter()

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use milena::producer::Deliveries;
-use milena::{Delivery, Error, ErrorKind, Producer, Result};
+use milena::{Delivery, Error, Producer, Result};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
@@ -13,7 +13,7 @@ use super::extensions::{ResultCounter, RoundRobin};
 use super::ledger::Ledger;
 use crate::history::{Failure, Outcome, RecordId};
 use crate::memory::Charged;
-use crate::plan::{Placement, TOPIC};
+use crate::plan::Placement;
 
 /// Deliveries with their records, and the time at which the last one was queued.
 pub(super) type Handover = (Vec<RecordId>, Deliveries, Duration);
@@ -25,10 +25,8 @@ pub(super) struct Session {
     client: u32,
     is_over: AtomicBool,
     on_end: Notify,
-    /// The number of queued records, and the time of the last one.
-    queued: Mutex<(u64, Option<Duration>)>,
-    /// The longest time between two queued records. The topic may have expired in it.
-    longest_pause: Mutex<Duration>,
+    /// The number of queued records.
+    queued: AtomicU64,
     /// The number of results that the interceptor has seen.
     intercepted: Arc<AtomicU64>,
     /// Deliveries that nothing reads until the producer is closed.
@@ -61,8 +59,7 @@ impl Session {
             client,
             is_over: AtomicBool::new(false),
             on_end: Notify::new(),
-            queued: Mutex::default(),
-            longest_pause: Mutex::default(),
+            queued: AtomicU64::new(0),
             intercepted,
             unread: Mutex::default(),
         };
@@ -85,34 +82,17 @@ impl Session {
         }
     }
 
-    pub(super) fn queued_records(&self) -> u64 {
-        self.queued.lock().0
-    }
-
     pub(super) fn note_queued(&self, record: RecordId) {
-        let (mut queued, mut longest, now) =
-            (self.queued.lock(), self.longest_pause.lock(), self.ledger.sim.now());
-        *longest = (now - queued.1.unwrap_or(now)).max(*longest);
-        *queued = (queued.0 + 1, Some(now));
+        self.queued.fetch_add(1, Ordering::Relaxed);
         self.ledger.note_queued(record, self.client);
     }
 
     /// Notes that a call has not queued its record.
-    pub(super) fn note_refused(&self, record: RecordId, error: &Error, producer: &Producer) {
+    pub(super) fn note_refused(&self, record: RecordId, error: &Error) {
         let _uncharged = Charged::to_nobody();
-        let now = self.ledger.sim.now();
         // The error of `send_all` speaks for the earlier records too.
         let failure = Failure { maybe_written: false, ..Failure::from(error) };
         self.ledger.note_outcome(record, Outcome::Failed(failure));
-        let is_wait =
-            matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Timeout | ErrorKind::Unreachable);
-        if let Some(last_at) = self.queued.lock().1
-            && is_wait
-            && producer.metadata().view().cluster.topic(TOPIC).is_none()
-        {
-            let idle = (now - last_at).max(*self.longest_pause.lock());
-            self.ledger.update_machine(|machine| machine.unknown_topics.push((now, idle)));
-        }
         self.end_if_fatal(error);
     }
 
@@ -160,7 +140,7 @@ impl Session {
 
     /// Handles the result of `close`, when all tasks have ended.
     pub(super) fn note_closed(&self, result: &Result<()>) {
-        let (seen, queued) = (self.intercepted.load(Ordering::Relaxed), self.queued_records());
+        let (seen, queued) = (self.intercepted.load(Ordering::Relaxed), self.queued.load(Ordering::Relaxed));
         if self.ledger.plan.has_interceptor && seen != queued {
             self.ledger.report("interceptor", format_args!("it saw {seen} results of {queued} records"));
         }

@@ -158,7 +158,7 @@ impl Writer {
         ledger.note_end("`send`", from, ledger.plan.config.max_block);
         match &result {
             Ok(_) => self.session.note_queued(draft.id),
-            Err(error) => self.session.note_refused(draft.id, error, &self.producer),
+            Err(error) => self.session.note_refused(draft.id, error),
         }
         result.ok()
     }
@@ -186,7 +186,7 @@ impl Writer {
             }
             Err(error) => {
                 begun.pop();
-                session.note_refused(last, &error, &self.producer);
+                session.note_refused(last, &error);
                 if !begun.is_empty() && !error.maybe_written() {
                     ledger.report("not written", format_args!("`send_all` has queued records: {error}"));
                 }

@@ -22,7 +22,6 @@ use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::defect::Defect;
-use crate::history::Disturbance;
 use crate::network::{Accepted, CLIENT_PORT, INTERNAL_PORT, MachineId};
 use crate::note;
 use crate::plan::{Plan, rack_of};
@@ -270,7 +269,6 @@ impl Host {
         }
         match SimulatedBroker::start(self.config.clone(), &sim.registry) {
             Ok(broker) => {
-                sim.history().end_disturbance(self.id, sim.now());
                 self.start_count.fetch_add(1, Ordering::Relaxed);
                 note!(sim.trace, "b{} starts", self.id);
                 let (listener, arrivals) = unbounded_channel();
@@ -301,8 +299,6 @@ impl Host {
             (broker.kill(), std::mem::take(&mut process.tasks))
         };
         note!(sim.trace, "b{} ends: {ending:?}", self.id);
-        let disturbance = Disturbance { broker: self.id, from: sim.now(), until: Duration::MAX };
-        sim.history().disturbances.push(disturbance);
         match ending {
             Ending::Killed { is_abrupt } => sim.network.process_ends(self.machine(), is_abrupt),
             Ending::PowerCut | Ending::Unplugged => sim.network.host_dies(self.machine()),
@@ -325,7 +321,7 @@ impl Host {
             sim.note_disk_loss(self.id, false);
         }
         let plan = {
-            let mut chance = sim.chance();
+            let mut chance = sim.chance("power-cut", self.id);
             if chance.percent(30) { CrashPlan::DropUnsynced } else { CrashPlan::Torn(chance.number()) }
         };
         if let Err(error) = self.disk.restart(plan) {
@@ -402,7 +398,7 @@ async fn take_part(sim: Arc<Sim>, id: i32, membership: SimulatedMembership, mut 
         };
         if is_news {
             while news.try_recv().is_ok() {}
-            let delay = sim.chance().time(Duration::ZERO, WATCH_DELAY);
+            let delay = sim.chance("watch", id).time(Duration::ZERO, WATCH_DELAY);
             sleep(delay).await;
         }
         if host.is_cut_off.load(Ordering::Relaxed) {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
-    FetchRequest, FetchResponse, InitProducerIdRequest, MetadataRequest, ProduceRequest, ProduceResponse,
+    FetchRequest, FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
     ShareAcknowledgeRequest, ShareFetchRequest,
 };
 use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_response_header};
@@ -44,7 +44,6 @@ pub(crate) struct Witness {
 
 enum Asked {
     Produce(Vec<Carried>),
-    Metadata,
     Fetch(Option<ConsumerId>, AskedFetch),
     ShareFetch(AskedShareFetch),
     Init(AskedInit),
@@ -80,11 +79,6 @@ impl Witness {
                 }
                 Asked::Produce(carried)
             }),
-            Some(ApiKey::Metadata) if self.sim.history().producers.contains_key(&self.client) => {
-                let request = MetadataRequest::decode(&mut decoder, version).unwrap_or_default();
-                produced::note_refresh(self.peer(connection), &request, version, &mut self.sim.history());
-                Some(Asked::Metadata)
-            }
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version).ok().map(|request| {
                 Asked::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
             }),
@@ -138,12 +132,7 @@ impl Witness {
             }
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
-                    produced::note_response(self.peer(*connection), &carried, &response, &mut history);
-                }
-            }
-            Asked::Metadata => {
-                if let Some(response) = decode(ApiKey::Metadata, version, frame) {
-                    produced::note_metadata(self.peer(*connection), &response, &mut history);
+                    produced::note_response(&carried, &response, &mut history);
                 }
             }
             Asked::ShareFetch(asked) => {
@@ -162,10 +151,6 @@ impl Witness {
                 }
             }
         }
-    }
-
-    fn peer(&self, connection: ConnectionId) -> produced::Peer {
-        produced::Peer { client: self.client, broker: self.broker(connection), at: self.sim.now() }
     }
 
     fn broker(&self, connection: ConnectionId) -> i32 {

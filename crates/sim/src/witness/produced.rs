@@ -1,15 +1,15 @@
-//! Observes the records that producers send, those that brokers acknowledge, and the refreshes of their metadata.
+//! Observes the records that producers send, and the brokers' responses to them.
 //!
 //! A topic that is deleted and created again keeps its name. So only the requests show which topic a record belongs to.
 
 use std::time::Duration;
 
-use milena_protocol::messages::{MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse};
+use milena_protocol::messages::{ProduceRequest, ProduceResponse};
 use milena_protocol::records::{Record, RecordBatches};
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::MAX_INFLATED;
-use crate::history::{Content, Exchange, ExchangeKind, History, RecordId};
+use crate::history::{Content, History, RecordId};
 
 /// After a shorter pause, the client does not read its sockets first.
 const NOTICE_TIME: Duration = Duration::from_millis(200);
@@ -77,52 +77,14 @@ fn note_record(record: &Record, topic_id: Uuid, history: &mut History) -> Option
     id
 }
 
-pub(super) fn note_response(
-    peer: Peer,
-    carried: &[Carried],
-    response: &ProduceResponse,
-    history: &mut History,
-) {
+pub(super) fn note_response(carried: &[Carried], response: &ProduceResponse, history: &mut History) {
     // The producers use one topic, which older versions identify by its name.
     for topic in &response.responses {
         for outcome in &topic.partition_responses {
-            if outcome.error_code.is_invalid_metadata()
-                || outcome.error_code == ErrorCode::NOT_ENOUGH_REPLICAS
-            {
-                peer.note(ExchangeKind::Refusal, history);
-            }
             if matches!(outcome.error_code, ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
                 let is_meant = |one: &&Carried| one.partition == outcome.index;
                 history.answered.extend(carried.iter().filter(is_meant).flat_map(|one| &one.records));
             }
         }
     }
-}
-
-/// The two ends of a message, and its time.
-#[derive(Clone, Copy)]
-pub(super) struct Peer {
-    pub(super) client: u32,
-    pub(super) broker: i32,
-    pub(super) at: Duration,
-}
-
-impl Peer {
-    fn note(self, kind: ExchangeKind, history: &mut History) {
-        if let Some(machine) = history.producers.get_mut(&self.client) {
-            machine.exchanges.push(Exchange { at: self.at, broker: self.broker, kind });
-        }
-    }
-}
-
-pub(super) fn note_refresh(peer: Peer, request: &MetadataRequest, version: i16, history: &mut History) {
-    let has_topics = request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
-    // Older versions cannot forbid it.
-    let may_create = has_topics && request.allow_auto_topic_creation && version >= 4;
-    peer.note(ExchangeKind::Refresh { may_create }, history);
-}
-
-pub(super) fn note_metadata(peer: Peer, response: &MetadataResponse, history: &mut History) {
-    let brokers = response.brokers.iter().map(|broker| broker.node_id).collect();
-    peer.note(ExchangeKind::Metadata { brokers }, history);
 }

@@ -13,17 +13,8 @@ const WORKLOADS: [&str; 4] =
     ["workload=consumers", "workload=group", "workload=transactions", "workload=share-group"];
 
 /// The costly parts of a world. The tests here leave them to the runs of many seeds.
-const LEFT_OUT: [&str; 9] = [
-    "producer-*",
-    "second-producer",
-    "broker/*",
-    "topic*",
-    "fault/*",
-    "link/*",
-    "wire/*",
-    "long-run",
-    "no-harm",
-];
+const LEFT_OUT: [&str; 8] =
+    ["producer-*", "second-producer", "broker/*", "topic*", "fault/*", "link/*", "wire/*", "long-run"];
 
 /// Runs a seed with these choices, and checks that it finds no error.
 #[track_caller]

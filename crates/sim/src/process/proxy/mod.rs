@@ -61,11 +61,6 @@ fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
     FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.swarm.has(name, 8))
 }
 
-/// Whether a response can have an error that the broker has not returned.
-pub(crate) fn has_false_responses(plan: &Plan) -> bool {
-    faults_of(plan).any(|(_, fault)| matches!(fault, Fault::Refused(_) | Fault::UnknownResult))
-}
-
 /// What happens to a response.
 enum Change {
     Replace(Bytes),
