@@ -11,26 +11,29 @@ mod share_groups;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use milena_broker::simulation::ReplicaView;
-use milena_protocol::Uuid;
+use bytes::Bytes;
+use milena_protocol::records::RecordHeader;
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
 pub use archive::{
-    Archive, ArchivedLog, Compactable, Loss, Removal, ThinCommit, batch_at, is_same, records_of,
+    Archive, ArchivedLog, Compactable, ForgottenProducer, Loss, Removal, ThinCommit, batch_at, is_same,
+    records_of,
 };
 pub use consumers::{
     CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned,
-    Partition, Point, Release, Step, fingerprint,
+    Partition, Point, Release, Step,
 };
 pub use groups::GroupHistory;
-pub use processors::{CallEnd, DEAD_LETTER_TOPIC, ProcessorRules, WorkMetrics, WorkStep, content_hash};
+pub use processors::{CallEnd, DEAD_LETTER_TOPIC, ProcessorRules, WorkMetrics, WorkStep};
 pub use producers::{
-    Content, Failure, HeldMemory, Outcome, Overrun, ProducerHistory, ProducerPromises, ProducerWorld, Queued,
-    Sent,
+    Content, Failure, HeldMemory, Outcome, Overrun, ProduceAttempt, ProducerHistory, ProducerPromises,
+    ProducerWorld, Queued, Sent,
 };
 pub use programs::{FirstInit, InputId, Instance, ProgramError};
-pub use promises::{ClusterHistory, StoredLog};
+pub use promises::{ClusterHistory, Excuse, StoredLog};
 pub use share_groups::{QueuedRecord, SentShareFetch, ShareHistory, ShareRules};
 pub use transactions::{
     CommittedRead, OutputRecord, ReadPass, SendOutcome, TransactionAttempt, TransactionHistory,
@@ -39,6 +42,48 @@ pub use transactions::{
 
 /// The topic of all clients.
 pub const TOPIC: &str = "orders";
+/// The log of the group coordinator.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The log of the transaction coordinator.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The log of the share coordinator.
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
+/// A hash of the key, the value and the headers of a record. It must stay the same from `send` through the log to `poll`.
+pub fn content_hash<'a>(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: impl IntoIterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (key, value).hash(&mut hasher);
+    headers.into_iter().for_each(|header| header.hash(&mut hasher));
+    hasher.finish()
+}
+
+/// The [`content_hash`] of a decoded record.
+pub fn record_hash(
+    key: &Option<Bytes>,
+    value: &Option<Bytes>,
+    headers: impl Iterator<Item = RecordHeader>,
+) -> u64 {
+    let headers: Vec<_> = headers.collect();
+    let headers = headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
+    content_hash(key.as_deref(), value.as_deref(), headers)
+}
+
+/// An error that the proxy has put into a response.
+#[derive(Debug, Clone, Copy)]
+pub struct InjectedError {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The client's machine.
+    pub client: u32,
+    /// The request.
+    pub api: ApiKey,
+    /// The error.
+    pub code: ErrorCode,
+}
 
 /// Identifies a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,14 +123,16 @@ pub struct Read {
     pub at: Duration,
     /// The consumer.
     pub consumer: u32,
-    /// The topic id.
+    /// The topic's name.
+    pub topic: &'static str,
+    /// The topic id. It is zero before version 13 of Fetch.
     pub topic_id: Uuid,
     /// The partition.
     pub partition: i32,
     /// The offset.
     pub offset: i64,
-    /// The record.
-    pub record: RecordId,
+    /// The timestamp, and the [`content_hash`].
+    pub content: (i64, u64),
 }
 
 /// An offset that a broker has rejected, although a broker had reported a higher high watermark before.
@@ -150,31 +197,11 @@ pub struct Held {
     pub partition: i32,
 }
 
-/// A record in a log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Logged {
-    /// The offset.
-    pub offset: i64,
-    /// The leader epoch in which it was written.
-    pub leader_epoch: i32,
-    /// The record.
-    pub record: RecordId,
-}
-
-/// A replica's log at the end of the run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FinalLog {
-    /// The replica's state according to the broker.
-    pub view: ReplicaView,
-    /// All records that the partition has committed and not lost, also those that retention or compaction has removed.
-    pub records: Vec<Logged>,
-}
-
 /// The recorded events of a run.
 #[derive(Debug, Clone, Default)]
 pub struct History {
-    /// The errors that the proxy has put into responses, with their clients.
-    pub injected_errors: Vec<(u32, milena_protocol::ApiKey, milena_protocol::ErrorCode)>,
+    /// The errors that the proxy has put into responses.
+    pub injected_errors: Vec<InjectedError>,
     /// All batches that were ever committed.
     pub archive: Archive,
     /// The settings and faults of the cluster that decide what it promises.
@@ -203,12 +230,8 @@ pub struct History {
     pub leaders: Vec<Leader>,
     /// The machines with producers that fill the topic.
     pub producers: BTreeMap<u32, ProducerHistory>,
-    /// The records that were sent to brokers, with the topic id in the request.
-    pub carried: BTreeSet<(RecordId, Uuid)>,
-    /// The records that a broker has acknowledged.
-    pub answered: BTreeSet<RecordId>,
-    /// The ids of the deleted topics.
-    pub deleted: BTreeSet<Uuid>,
+    /// The ids of the deleted topics, and when their deletion began.
+    pub deleted: BTreeMap<Uuid, Duration>,
     /// The id of the topic that exists at the end. Deleted topics with the same name have other ids.
     pub topic_id: Uuid,
     /// All logs on all disks at the end, also those of deleted topics.
@@ -217,12 +240,8 @@ pub struct History {
     pub refused: Vec<Refused>,
     /// In a world whose only fault is one dead host: when its session has ended, so that its partitions get new leaders.
     pub failed_over_at: Option<Duration>,
-    /// The logs of all replicas by broker and partition, at the end of the run.
-    pub logs: BTreeMap<(i32, i32), FinalLog>,
     /// The assigned replicas of each partition.
     pub assignments: BTreeMap<i32, Vec<i32>>,
-    /// The leader and the in-sync replicas of each partition at the end, according to the controller.
-    pub in_sync: BTreeMap<i32, (i32, Vec<i32>)>,
     /// When the last fault was healed.
     pub healed_at: Duration,
     /// When the cluster had recovered completely. `None` if it did not recover in time.
@@ -237,6 +256,18 @@ impl History {
         self.sent
             .range(RecordId { producer, number: 0 }..=RecordId { producer, number: u64::MAX })
             .map(|(_, sent)| sent)
+    }
+
+    /// The errors that the proxy has sent to a machine in this time.
+    pub fn injected_into(
+        &self,
+        client: u32,
+        from: Duration,
+        until: Duration,
+    ) -> impl Iterator<Item = &InjectedError> {
+        self.injected_errors
+            .iter()
+            .filter(move |error| error.client == client && (from..=until).contains(&error.at))
     }
 
     /// When a high watermark first passed this offset.

@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail};
 use clap::Parser;
 use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
 use milena_sim::branches::BranchCounter;
+use milena_sim::checkers::Tally;
 use milena_sim::defect::Defect;
 use milena_sim::statistics::Statistics;
 use milena_sim::swarm::Forced;
@@ -178,6 +179,7 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
 fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -> Result<usize> {
     let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
     let (failed, times) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+    let tally = Mutex::new(Tally::default());
     let coverage = Mutex::new(BTreeMap::<String, u64>::new());
     let (statistics, mut plain) = (Mutex::new(Statistics::default()), options.clone());
     plain.forced.turn_on("no-inventions");
@@ -198,6 +200,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
                     }
                     let other = compares.then(|| run(seed, plain.clone()).history);
                     statistics.lock().add(seed, &report.history, other.as_ref());
+                    tally.lock().add(&report.tally);
                     for what in report.visits {
                         *coverage.lock().entry(what).or_default() += 1;
                     }
@@ -211,7 +214,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
     for (what, seeds) in coverage.into_inner() {
         writeln!(out, "{seeds:>7} seeds: {what}")?;
     }
-    write!(out, "{}", statistics.into_inner())?;
+    write!(out, "{}{}", tally.into_inner(), statistics.into_inner())?;
     let mut times = times.into_inner();
     times.sort_unstable();
     let slowest = times.iter().rev().take(5).map(|(took, seed)| format!("{seed} ({took:.1?})"));
@@ -242,7 +245,7 @@ fn summarise(report: &Report) -> Result<()> {
     }
     for (violation, count) in kinds.into_values() {
         let others = if count > 1 { format!(" (and {} more)", count - 1) } else { String::new() };
-        writeln!(out, "  {violation}{others}")?;
+        writeln!(out, "  {violation:.1500}{others}")?;
     }
     Ok(())
 }

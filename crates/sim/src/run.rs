@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_broker::simulation::{SimulatedBroker, SimulatedRegistry, TopicState, enter};
-use milena_protocol::records::{RecordBatch, RecordBatches};
+use milena_protocol::records::RecordBatches;
 use milena_storage::fs::MemoryFileSystem;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::checkers::{Tally, Verdict};
 use crate::defect::Defect;
-use crate::history::{FinalLog, Held, History, Logged, RecordId, StoredLog};
+use crate::history::{Held, History, StoredLog};
 use crate::monitor::watch_brokers;
 use crate::network::Network;
 use crate::operator::topics;
@@ -27,8 +28,6 @@ use crate::{checkers, consumers, note, schedule, share_worker, transactions};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
-/// The maximum size of a batch.
-const MAX_INFLATED: usize = 1 << 24;
 
 /// How often a run waits for a moment at which all programs and all replicas are done.
 const END_ATTEMPTS: usize = 5;
@@ -51,6 +50,8 @@ pub struct Report {
     pub seed: u64,
     /// The errors that were found.
     pub violations: Vec<String>,
+    /// How much the checkers have judged and excused.
+    pub tally: Tally,
     /// The hash of the trace, if it was enabled.
     pub hash: u64,
     /// The recorded events.
@@ -110,12 +111,12 @@ async fn play(seed: u64, options: Options) -> Report {
     let mut history = std::mem::take(&mut *sim.history());
     run.end().await;
     drop(entered);
-    let violations = checkers::check(&mut history);
+    let Verdict { violations, tally } = checkers::check(&mut history);
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }
     let (choices, visits) = (sim.plan.swarm.choices(), sim.visits());
-    Report { seed, violations, hash: sim.trace.hash(), history, lasted: sim.now(), choices, visits }
+    Report { seed, violations, tally, hash: sim.trace.hash(), history, lasted: sim.now(), choices, visits }
 }
 
 struct Run {
@@ -135,7 +136,6 @@ impl Run {
         }
         let config = sim.hosts[0].config();
         sim.history().cluster.offsets_retention = Some(config.groups.offsets_retention);
-        sim.history().cluster.group_cleanup_interval = Some(config.groups.offsets_retention_check_interval);
         sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
         // The controller learns of the last broker.
         sleep(Duration::from_millis(200)).await;
@@ -278,32 +278,14 @@ fn collect(sim: &Sim) {
     history.topic_id = topic.id;
     for (number, partition) in (0..).zip(&topic.partitions) {
         history.assignments.insert(number, partition.replicas.clone());
-        history.in_sync.insert(number, (partition.leader, partition.isr.clone()));
     }
     history.cluster.lasted = sim.now();
     history.archive.logs.values_mut().for_each(|log| log.resolve_late_commits(sim.now()));
     for host in &sim.hosts {
         for view in host.replicas() {
-            if view.topic == TOPIC {
-                let records = logged(history.archive.batches(view.topic_id, view.partition));
-                history.logs.insert((host.id, view.partition), FinalLog { view: view.clone(), records });
-            }
             let bytes = host.with_broker(|broker| broker.batches(&view.topic, view.partition));
             let batches = bytes.into_iter().flatten().flat_map(RecordBatches::new).flatten().collect();
             history.cluster.stored.push(StoredLog { broker: host.id, view, batches });
         }
     }
-}
-
-fn logged<'a>(batches: impl Iterator<Item = &'a RecordBatch>) -> Vec<Logged> {
-    let mut logged = Vec::new();
-    for batch in batches {
-        let leader_epoch = batch.header().partition_leader_epoch;
-        for record in batch.records(MAX_INFLATED).into_iter().flatten().flatten() {
-            if let Some(id) = RecordId::of(record.key.as_deref(), record.value.as_deref()) {
-                logged.push(Logged { offset: record.offset, leader_epoch, record: id });
-            }
-        }
-    }
-    logged
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use milena_broker::simulation::{BoxFuture, ReplicaView, SimulatedBroker, SimulatedRegistry, Stream, World};
 use milena_protocol::ApiKey;
+use milena_protocol::records::BatchHeader;
 use milena_storage::{LogConfig, LogReader};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::{Notify, broadcast};
@@ -189,7 +190,9 @@ impl Sim {
 
     /// Notes that the topic is about to be deleted.
     pub(crate) fn note_deleted_topic(&self) {
-        self.history().deleted.extend(self.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id));
+        if let Some(topic) = self.registry.cluster_state().topics.get(TOPIC) {
+            self.history().deleted.entry(topic.id).or_insert(self.now());
+        }
     }
 
     /// Notes that a broker's disk may have lost records. With `leaves_gaps`, also others than the newest ones of a log.
@@ -258,6 +261,10 @@ impl World for Surroundings {
             Some(host) if host.disk.is_powered_off() => self.0.network.host_dies(host.machine()),
             _ => self.0.observer.lock().observe(&self.0, broker, replica, log),
         }
+    }
+
+    fn observe_unknown_sequence(&self, replica: &ReplicaView, batch: &BatchHeader, knows_producer: bool) {
+        observer::note_forgotten_producer(&self.0, replica, batch, knows_producer);
     }
 
     fn preempt(&self, broker: i32) {

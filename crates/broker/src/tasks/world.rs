@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use milena_protocol::Uuid;
+use milena_protocol::records::BatchHeader;
 use milena_storage::LogReader;
 
 use super::{BoxFuture, Stream};
@@ -54,6 +55,10 @@ pub trait World {
 
     /// A replica may have changed. The broker holds its locks, and no client can have seen a new high watermark yet.
     fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader);
+
+    /// A leader is about to check a producer's batch, but does not know the producer, or no longer has the batches with these sequence
+    /// numbers in its memory. So it cannot tell whether the batch is a duplicate.
+    fn observe_unknown_sequence(&self, replica: &ReplicaView, batch: &BatchHeader, knows_producer: bool);
 
     /// The broker is in the middle of a read and holds no lock of a log. On a real machine, its other threads could run now.
     fn preempt(&self, broker: i32);

@@ -3,29 +3,28 @@
 
 use std::collections::BTreeMap;
 
-use super::producers::{Conditions, Place, places};
-use crate::history::{History, Outcome, RecordId, Sent, TOPIC};
+use milena::ErrorCode;
 
-pub(super) fn check(history: &History) -> Vec<String> {
+use super::producers::{Conditions, Place, places};
+use super::verdict::{Check, Verdict};
+use crate::history::{Excuse, History, Outcome, RecordId, Sent, TOPIC};
+
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut found: BTreeMap<RecordId, Vec<Place>> = BTreeMap::new();
     places(history).for_each(|place| found.entry(place.record).or_default().push(place));
     let conditions = Conditions::of_all(history);
-    let judge = |(id, sent): (&RecordId, &Sent)| {
+    for (id, sent) in &history.sent {
+        let Some(conditions) = conditions.get(&id.producer) else { continue };
         let places = found.get(id).map_or(&[][..], Vec::as_slice);
-        let kind = judge(*id, sent, places, conditions.get(&id.producer)?, history)?;
-        Some(format!("{kind}: {id:?} is at {places:?}: {sent:?}"))
-    };
-    history.sent.iter().filter_map(judge).collect()
+        let violation =
+            judge(sent, places, conditions).map(|kind| format!("{kind}: {id:?} is at {places:?}: {sent:?}"));
+        let is_excused = violation.is_some() && is_destroyed(history, sent);
+        verdict.judge(Check::RecordResults, is_excused.then_some(Excuse::LostRecords), violation);
+    }
 }
 
 /// The kind of the violation, if there is one.
-fn judge(
-    id: RecordId,
-    sent: &Sent,
-    places: &[Place],
-    conditions: &Conditions<'_>,
-    history: &History,
-) -> Option<&'static str> {
+fn judge(sent: &Sent, places: &[Place], conditions: &Conditions<'_>) -> Option<&'static str> {
     if places.iter().any(|place| sent.partition.is_some_and(|partition| partition != place.partition)) {
         return Some("in another partition");
     }
@@ -39,7 +38,10 @@ fn judge(
     };
     let machine = conditions.machine;
     let acks = machine.promises.acks;
-    if acks != 0 && !history.answered.contains(&id) {
+    if acks != 0
+        && !sent.has_response(ErrorCode::NONE)
+        && !sent.has_response(ErrorCode::DUPLICATE_SEQUENCE_NUMBER)
+    {
         return Some("made up");
     }
     // With acks=0, a producer that ends abruptly may still have acknowledged records in its sockets.
@@ -49,16 +51,19 @@ fn judge(
         partition.is_none_or(|partition| partition == place.partition)
             && offset.is_none_or(|offset| offset == place.offset)
     };
-    if !is_kept || places.iter().any(is_reported) || is_destroyed(history, partition.zip(offset)) {
+    if !is_kept || places.iter().any(is_reported) {
         return None;
     }
     Some(if places.is_empty() { "lost" } else { "moved" })
 }
 
-/// Whether a damaged broker has lost the segment with this partition and offset. If that was the only copy, the record was never seen as
+/// Whether a damaged broker has lost the segment with an acknowledged record. If that was the only copy, the record was never seen as
 /// committed. But as in Kafka, the broker still knows its sequence number, and acknowledges a retry.
-fn is_destroyed(history: &History, place: Option<(i32, i64)>) -> bool {
-    let Some((partition, offset)) = place else { return false };
+fn is_destroyed(history: &History, sent: &Sent) -> bool {
+    let Some((_, Outcome::Acknowledged { partition: Some(partition), offset: Some(offset) })) = sent.outcome
+    else {
+        return false;
+    };
     let logs = history.archive.topic_ids(TOPIC).filter_map(|id| history.archive.logs.get(&(id, partition)));
     let mut removals = logs.flat_map(|log| &log.removals);
     removals.any(|removal| {

@@ -1,15 +1,11 @@
-//! Checks the brokers' responses to fetches: they have the records of the log, they leave out none, and a leader knows each offset that was visible before.
+//! Checks the brokers' responses to fetches: they leave out no record of the log, and a leader knows each offset that was visible before.
 
-use std::collections::BTreeSet;
-
-use milena_protocol::ErrorCode;
 use milena_protocol::records::RecordBatch;
 
-use crate::history::{History, RecordId, Refused, Step, records_of};
-use crate::plan::TOPIC;
+use crate::history::{History, Refused, Step};
 
 pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = check_records(history);
+    let mut violations = Vec::new();
     for event in &history.consumers.events {
         let Step::Passed { topic_id, offsets, is_hole: true } = &event.step else { continue };
         let mut ids =
@@ -34,9 +30,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
             violations.push(format!("skipped by a broker: {event:?}"));
         }
     }
-    let is_injected =
-        history.injected_errors.iter().any(|(.., code)| *code == ErrorCode::OFFSET_OUT_OF_RANGE);
-    for refused in history.refused.iter().filter(|_| !is_injected) {
+    for refused in &history.refused {
         let Refused { at, broker, topic_id, partition, leader_epoch, offset } = *refused;
         let may_be_gone = history.may_be_removed(topic_id, partition, offset, at)
             || history.lost_from(topic_id, partition).is_some_and(|lost| lost <= offset);
@@ -47,23 +41,4 @@ pub(super) fn check(history: &History) -> Vec<String> {
         }
     }
     violations
-}
-
-/// Each record that a consumer has got was committed at that offset.
-fn check_records(history: &History) -> Vec<String> {
-    let mut committed = BTreeSet::new();
-    for (&(topic_id, partition), log) in history.archive.logs.iter().filter(|(_, log)| log.topic == TOPIC) {
-        for record in log.batches.iter().chain(history.archive.lost(topic_id, partition)).flat_map(records_of)
-        {
-            let id = RecordId::of(record.key.as_deref(), record.value.as_deref());
-            committed.insert((topic_id, partition, record.offset, id));
-        }
-    }
-    let reads = history
-        .read
-        .iter()
-        .filter(|read| history.archive.logs.contains_key(&(read.topic_id, read.partition)));
-    let unknown = reads
-        .filter(|read| !committed.contains(&(read.topic_id, read.partition, read.offset, Some(read.record))));
-    unknown.map(|read| format!("read but not committed: {read:?}")).collect()
 }

@@ -6,9 +6,11 @@ use milena::ErrorKind;
 use milena::consumer::StartAt;
 use milena_protocol::Uuid;
 
-use super::{consumed, group, positions};
+use super::{Verdict, consumed, group, positions};
 use crate::history::Step::{Assigned, EpochEnd, GotReader, Handled, OutOfRange, Paused, Released, Sought};
-use crate::history::{CommitResponse, ConsumerId, ConsumerState, History, Point, Release, Step};
+use crate::history::{
+    CommitResponse, ConsumerId, ConsumerState, History, Loss, OFFSETS_TOPIC, Point, Release, Step,
+};
 
 const OLD: Uuid = Uuid([1; 16]);
 const NEW: Uuid = Uuid([2; 16]);
@@ -63,11 +65,8 @@ fn history(setting: (&'static str, &str), steps: &[Step], rival: std::ops::Range
 
 /// The first violation, or an empty text.
 fn violation(history: &History) -> String {
-    [positions::check, group::check, consumed::check]
-        .iter()
-        .flat_map(|check| check(history))
-        .next()
-        .unwrap_or_default()
+    let violations = Verdict::of(history, &[positions::check, group::check]);
+    violations.into_iter().chain(consumed::check(history)).next().unwrap_or_default()
 }
 
 #[track_caller]
@@ -145,4 +144,18 @@ fn partition_must_have_one_owner_that_starts_at_the_commit() {
         crate::history::ConsumerEvent { consumer: ConsumerId(0), ..history.consumers.events[7].clone() };
     history.consumers.events.insert(8, alive);
     assert!(violation(&history).starts_with("two owners in callbacks"));
+}
+
+#[test]
+fn lost_offsets_excuse_only_the_start_that_follows_the_loss() {
+    let steps = [commit(1), Assigned(StartAt::Committed), Step::LookedUp(at(-1), 0), first(0), commit(0)];
+    for (lost_at, expected) in [(1, "wrong start"), (3, ""), (5, "wrong start")] {
+        let mut history = history(STORES, &steps, 1..5);
+        for (id, event) in history.consumers.events.iter_mut().enumerate() {
+            event.at = Duration::from_secs(if id <= 6 { 2 } else { 4 });
+        }
+        let log = history.archive.log_mut(OFFSETS_TOPIC, NEW, 0);
+        log.losses.push(Loss { at: Duration::from_secs(lost_at), ..Loss::default() });
+        assert_eq!(violation(&history).split(':').next(), Some(expected), "lost at {lost_at} s");
+    }
 }

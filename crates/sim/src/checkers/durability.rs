@@ -4,7 +4,9 @@
 //! - Without unclean elections, no leader lacks a record that the disk of another replica has.
 //! - Retention removes only records that are due.
 
-use crate::history::{ArchivedLog, ClusterHistory, History, Removal, ThinCommit, records_of};
+use crate::history::{
+    ArchivedLog, ClusterHistory, History, Removal, SHARE_STATE_TOPIC, ThinCommit, records_of,
+};
 use crate::sim::client_clock_ms;
 
 pub(super) fn check(history: &History) -> Vec<String> {
@@ -17,7 +19,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
             )
         });
         // The share coordinator deletes its old records itself.
-        let removal = check_removals(log, &history.cluster).filter(|_| log.topic != "__share_group_state");
+        let removal = check_removals(log, &history.cluster).filter(|_| log.topic != SHARE_STATE_TOPIC);
         let found = [thin, check_loss(log, &history.cluster), removal];
         violations.extend(
             found

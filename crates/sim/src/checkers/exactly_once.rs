@@ -4,60 +4,71 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::markers::{Fate, Written, has_fenced_batch, written};
-use crate::history::{History, ReadPass, SendOutcome, TransactionAttempt};
+use super::markers::{Fate, Written, first_unknown, interrupted_attempts, written};
+use super::verdict::{Check, Verdict};
+use crate::history::{
+    Excuse, History, OFFSETS_TOPIC, ReadPass, SendOutcome, TRANSACTIONS_TOPIC, TransactionAttempt,
+};
 use crate::plan::{LEDGER, OUTPUT, TOPIC};
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    if history.transactions.attempts.is_empty() && history.transactions.passes.is_empty()
-        || has_lost_promises(history)
-    {
-        return Vec::new();
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
+    if history.transactions.attempts.is_empty() && history.transactions.passes.is_empty() {
+        return;
     }
     let output = written(history, &[LEDGER, OUTPUT]);
-    let mut violations = check_attempts(history, &output);
-    violations.extend(check_inputs(history, &output));
-    violations.extend(history.transactions.passes.iter().flat_map(|pass| check_pass(history, pass, &output)));
-    if !history.transactions.rules.may_never_commit {
-        violations.extend(unfinished(history));
-    }
-    violations
+    check_attempts(history, &output, verdict);
+    check_inputs(history, &output, verdict);
+    history.transactions.passes.iter().for_each(|pass| check_pass(history, pass, &output, verdict));
+    check_end(history, verdict);
 }
 
-/// A lost marker, offset or state of a coordinator ends all promises of transactions. So does a late batch of a fenced producer that
-/// has expired, if nothing verifies it (docs/limits.md).
-fn has_lost_promises(history: &History) -> bool {
-    history.has_lost_any()
-        || (history.transactions.rules.lacks_verification
-            && history.cluster.may_pass(history.cluster.producer_id_expiration)
-            && has_fenced_batch(history))
+/// The excuses of the transactions that a loss has touched, by their index.
+fn excused_attempts(history: &History, output: &[Written]) -> BTreeMap<usize, Excuse> {
+    let interrupted =
+        interrupted_attempts(history).into_iter().map(|index| (index, Excuse::LostCoordinatorState));
+    let records = &history.transactions.records;
+    let unknown =
+        output.iter().filter_map(|written| Some((records.get(written.index?)?.attempt, written.excuse()?)));
+    interrupted.chain(unknown).collect()
 }
 
-fn check_attempts(history: &History, output: &[Written]) -> Vec<String> {
+fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) {
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
-    let mut violations = Vec::new();
+    let excuses = excused_attempts(history, output);
     let mut committed = BTreeMap::<usize, &Written>::new();
-    for written in output.iter().filter(|written| written.fate == Fate::Committed) {
-        let Some((index, record)) = written.index.and_then(|index| Some((index, records.get(index)?))) else {
-            violations.push(format!("invented: no program has sent {written:?}"));
-            continue;
+    for written in output {
+        let sent = written.index.and_then(|index| Some((index, records.get(index)?)));
+        let sent = sent.filter(|(_, record)| record.digest == written.id.digest);
+        verdict.judge(
+            Check::Content,
+            None,
+            sent.is_none().then(|| format!("invented: no program has sent {written:?}")),
+        );
+        let Some((index, record)) = sent.filter(|_| written.fate == Fate::Committed) else { continue };
+        // A leader that has forgotten the producer writes a retry again, and acknowledges that copy.
+        let log = &history.archive.logs[&(written.topic_id, written.id.partition)];
+        let forgotten = |one: i64, other: i64| {
+            let between = one.min(other) + 1..=one.max(other);
+            log.forgotten_producers.iter().find(|of| between.contains(&of.offset)).map(|of| of.cause)
         };
-        // As in Kafka, a replica that joins after retention has removed a batch does not know its sequence numbers.
-        let is_kept = |first: &Written| {
-            first.id.offset >= history.log_start_offset(first.topic_id, first.id.partition, Duration::MAX)
-        };
-        let kind = match record.outcome {
-            _ if committed.contains_key(&index) && !is_kept(committed[&index]) => continue,
-            _ if committed.insert(index, written).is_some() => "written twice in a transaction",
-            SendOutcome::Dropped => "written after its send was dropped",
-            SendOutcome::Delivered(partition, offset)
-                if (partition, offset) != (written.id.partition, written.id.offset) && is_kept(written) =>
-            {
-                "delivered to another offset"
+        let (kind, excuse) = match (committed.insert(index, written), record.outcome) {
+            (Some(first), _) => {
+                (Some("written twice in a transaction"), forgotten(first.id.offset, written.id.offset))
             }
-            _ => continue,
+            (_, SendOutcome::Dropped) => (Some("written after its send was dropped"), None),
+            (_, SendOutcome::Delivered(partition, offset))
+                if (partition, offset) != (written.id.partition, written.id.offset) =>
+            {
+                (Some("delivered to another offset"), forgotten(offset, written.id.offset))
+            }
+            _ => (None, None),
         };
-        violations.push(format!("{kind}: {record:?} is {written:?}"));
+        let excuse = excuse.or(excuses.get(&record.attempt).copied());
+        verdict.judge(
+            Check::Duplicates,
+            excuse,
+            kind.map(|kind| format!("{kind}: {record:?} is {written:?}")),
+        );
     }
     // The records of each transaction: how many the program has sent, and how many are committed.
     let mut counts = vec![(0, 0, false); attempts.len()];
@@ -71,18 +82,19 @@ fn check_attempts(history: &History, output: &[Written]) -> Vec<String> {
     }
     for (index, (attempt, (sent, visible, has_failure))) in attempts.iter().zip(counts).enumerate() {
         let kind = match attempt.is_committed {
-            Some(true) if visible < sent => "committed but missing",
-            _ if visible == 0 => continue,
-            Some(false) => "aborted but visible",
-            _ if attempt.commit_called_at.is_none() => "visible without a commit",
-            _ if has_failure => "committed with a failed record",
-            _ if visible < sent => "partly visible",
-            _ if was_fenced(history, attempt) => "committed by a zombie",
-            _ => continue,
+            Some(true) if visible < sent => Some("committed but missing"),
+            _ if visible == 0 => None,
+            Some(false) => Some("aborted but visible"),
+            _ if attempt.commit_called_at.is_none() => Some("visible without a commit"),
+            _ if has_failure => Some("committed with a failed record"),
+            _ if visible < sent => Some("partly visible"),
+            _ => was_fenced(history, attempt).then_some("committed by a zombie"),
         };
-        violations.push(format!("{kind}: {visible} of {sent} records of transaction {index} are committed"));
+        let mut violation = kind
+            .map(|kind| format!("{kind}: {visible} of {sent} records of transaction {index} are committed"));
+        (0..sent)
+            .for_each(|_| verdict.judge(Check::Transactions, excuses.get(&index).copied(), violation.take()));
     }
-    violations
 }
 
 /// Whether a later producer with the same transactional.id was built before the commit began.
@@ -94,95 +106,148 @@ fn was_fenced(history: &History, attempt: &TransactionAttempt) -> bool {
     })
 }
 
-fn check_inputs(history: &History, output: &[Written]) -> Vec<String> {
+fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     let inputs = written(history, &[TOPIC, LEDGER]);
-    let committed: BTreeSet<_> =
-        inputs.iter().filter(|input| input.fate == Fate::Committed).map(|input| input.id).collect();
-    let records = &history.transactions.records;
-    let foreign =
-        records.iter().filter(|record| record.input.is_some_and(|input| !committed.contains(&input)));
-    let mut violations: Vec<_> =
-        foreign.map(|record| format!("uncommitted input: a processor has read {record:?}")).collect();
+    // A record that was lost may be at the same offset again. Then the lost one counts, which comes last.
+    let inputs: BTreeMap<_, _> = inputs.iter().map(|input| (input.id, input)).collect();
+    let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
+    for (record, id) in records.iter().filter_map(|record| Some((record, record.input?))) {
+        let input = inputs.get(&id);
+        let violation = input.is_none_or(|input| input.fate != Fate::Committed);
+        let violation = violation.then(|| format!("uncommitted input: a processor has read {record:?}"));
+        verdict.judge(Check::ReadCommitted, input.and_then(|input| input.excuse()), violation);
+    }
     let mut results = BTreeMap::new();
     for written in output.iter().filter(|written| written.fate == Fate::Committed) {
         if let Some(record) = written.index.and_then(|index| records.get(index))
-            && let Some(input) = record.input
-            && let Some(other) = results.insert(input, record.attempt)
-            && !history.may_expire_offsets()
+            && let Some(input) = record.input.and_then(|id| inputs.get(&id))
+            && let Some((other_index, other)) = results.insert(input.id, (written.index, record.attempt))
+            // `check_attempts` judges two copies of one record.
+            && other_index != written.index
         {
-            violations
-                .push(format!("processed twice: {input:?} in transactions {other} and {}", record.attempt));
+            let [from, until] =
+                [other.min(record.attempt), other.max(record.attempt)].map(|index| attempts[index].began_at);
+            // A consumer whose position is no longer in the log may start again from the beginning.
+            let was_reset = history.has_lost(input.topic, Some(input.id.partition), Duration::ZERO, until);
+            let excuse = history.lost_offset((input.topic, input.id.partition), from, until);
+            let violation =
+                format!("processed twice: {input:?} in transactions {other} and {}", record.attempt);
+            verdict.judge(
+                Check::ExactlyOnce,
+                excuse.or(was_reset.then_some(Excuse::LostRecords)),
+                Some(violation),
+            );
         }
     }
-    violations
 }
 
-fn check_pass(history: &History, pass: &ReadPass, output: &[Written]) -> Option<String> {
+fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &mut Verdict) {
     let of_pass = |written: &&Written| (written.topic, written.id.partition) == (pass.topic, pass.partition);
-    let log: BTreeMap<_, _> =
-        output.iter().filter(of_pass).map(|written| (written.id.offset, written)).collect();
+    let log: BTreeMap<_, _> = output.iter().filter(of_pass).map(|written| (written.id, written)).collect();
     let name = format!("{}-{} from offset {}", pass.topic, pass.partition, pass.from);
+    // After a loss, the consumer finds its position out of range, or finds other records below it.
+    let loss = |until| {
+        history
+            .has_lost(pass.topic, Some(pass.partition), Duration::ZERO, until)
+            .then_some(Excuse::LostRecords)
+    };
     let mut next = pass.from;
     for read in &pass.reads {
-        let record = read.record.and_then(|index| history.transactions.records.get(index));
+        let written = log.get(&read.id);
+        let record = written.and_then(|written| history.transactions.records.get(written.index?));
         let called_at =
             record.and_then(|record| history.transactions.attempts[record.attempt].commit_called_at);
-        let kind = match log.get(&read.offset).filter(|written| written.index == read.record) {
-            None => "read but not in the log",
-            Some(written) if written.fate != Fate::Committed => "aborted record was read",
-            _ if called_at.is_none_or(|at| at > read.at) => "open record was read",
-            _ if read.offset < std::mem::replace(&mut next, read.offset + 1) => "read again without a seek",
-            _ => continue,
+        let is_repeated = read.id.offset < std::mem::replace(&mut next, read.id.offset + 1);
+        let (kind, excuse) = match written {
+            None => (Some("read but not in the log"), None),
+            Some(written) if written.fate != Fate::Committed => {
+                (Some("aborted record was read"), written.excuse())
+            }
+            _ if called_at.is_none_or(|at| at > read.at) => (Some("open record was read"), None),
+            _ if is_repeated => (Some("read again without a seek"), loss(read.at)),
+            _ => (None, None),
         };
-        return Some(format!("{kind}: {name}: {read:?}"));
+        verdict.judge(Check::ReadCommitted, excuse, kind.map(|kind| format!("{kind}: {name}: {read:?}")));
     }
     let (end, at) = pass.reached;
-    let offsets: BTreeSet<_> = pass.reads.iter().map(|read| read.offset).collect();
-    let skipped = log.range(pass.from..end.max(pass.from)).find(|(offset, written)| {
-        written.fate == Fate::Committed
-            && !offsets.contains(offset)
-            && !history.may_be_removed(written.topic_id, pass.partition, **offset, at)
-    });
-    skipped.map(|(_, written)| format!("committed record was skipped: {name}: {written:?}"))
+    let read: BTreeSet<_> = pass.reads.iter().map(|read| read.id).collect();
+    for written in log.values().filter(|written| (pass.from..end).contains(&written.id.offset)) {
+        let Written { topic_id, id, .. } = **written;
+        if written.fate == Fate::Committed
+            && !read.contains(&id)
+            && !history.may_be_removed(topic_id, id.partition, id.offset, at)
+        {
+            // It may have been written to a used offset only after the pass.
+            let violation = format!("committed record was skipped: {name}: {written:?}");
+            verdict.judge(Check::ReadCommitted, loss(Duration::MAX), Some(violation));
+        }
+    }
 }
 
-/// Returns the work that the programs have not done yet. At the end of a run, each entry is a violation.
-pub(crate) fn unfinished(history: &History) -> Vec<String> {
+/// Whether the programs have done all the work that they owe.
+pub(crate) fn is_finished(history: &History) -> bool {
+    let mut verdict = Verdict::default();
+    check_end(history, &mut verdict);
+    verdict.violations.is_empty()
+}
+
+/// Finds the work that the programs have not done yet.
+fn check_end(history: &History, verdict: &mut Verdict) {
     let transactions = &history.transactions;
-    if has_lost_promises(history) {
-        return Vec::new();
+    // A coordinator that has lost its log never ends the transactions that it has forgotten. They can block partitions and offsets.
+    let lost_state = |topic| history.lost_state(topic, Duration::ZERO, Duration::MAX);
+    for machine in &transactions.writers {
+        let is_done =
+            history.instances.iter().any(|instance| instance.machine == *machine && instance.is_done);
+        let violation = (!is_done).then(|| format!("no commit after healing: the writer on c{machine}"));
+        verdict.judge(Check::TransactionsEnd, lost_state(TRANSACTIONS_TOPIC).filter(|_| !is_done), violation);
     }
-    let is_done = |machine: &&u32| {
-        history.instances.iter().any(|instance| instance.machine == **machine && instance.is_done)
-    };
-    let writers = transactions.writers.iter().filter(|machine| !is_done(machine));
-    let mut unfinished: Vec<_> =
-        writers.map(|machine| format!("no commit after healing: the writer on c{machine}")).collect();
-    let output = written(history, &[LEDGER, OUTPUT]);
-    let open = output.iter().find(|written| written.fate == Fate::Open);
-    unfinished.extend(open.map(|written| format!("hanging transaction: {written:?}")));
+    let all = written(history, &[TOPIC, LEDGER, OUTPUT]);
+    let firsts = first_unknown(&all);
     let last_reader = transactions.passes.iter().map(|pass| pass.instance).max();
     let of_last_reader = transactions.passes.iter().filter(|pass| Some(pass.instance) == last_reader);
     let last_passes: BTreeMap<_, _> =
         of_last_reader.map(|pass| ((pass.topic, pass.partition), pass)).collect();
-    let unread = output.iter().filter(|written| written.fate == Fate::Committed).find(|written| {
+    for written in all.iter().filter(|written| written.topic != TOPIC) {
         let pass = last_passes.get(&(written.topic, written.id.partition));
-        pass.is_some_and(|pass| written.id.offset >= pass.reached.0) && written.is_kept(history)
-    });
-    unfinished.extend(unread.map(|written| format!("never read: {written:?}")));
-    if transactions.rules.has_processors {
-        let results = output.iter().filter(|written| written.fate == Fate::Committed);
-        let processed: BTreeSet<_> =
-            results.filter_map(|written| transactions.records.get(written.index?)?.input).collect();
-        let starts = starts(history);
-        let missing = written(history, &[TOPIC, LEDGER]).into_iter().find(|input| {
-            input.fate == Fate::Committed
-                && !processed.contains(&input.id)
-                && is_owed(history, &starts, input)
-        });
-        unfinished.extend(missing.map(|input| format!("never processed: {input:?}")));
+        let is_unread =
+            pass.is_some_and(|pass| written.id.offset >= pass.reached.0) && written.is_kept(history);
+        let (kind, excuse) = match written.fate {
+            Fate::Open => (Some("hanging transaction"), None),
+            Fate::Committed if is_unread => (Some("never read"), written.blocked_by(history, &firsts)),
+            _ => (None, written.excuse()),
+        };
+        verdict.judge(Check::TransactionsEnd, excuse, kind.map(|kind| format!("{kind}: {written:?}")));
     }
-    unfinished
+    if !transactions.rules.has_processors {
+        return;
+    }
+    let results = all.iter().filter(|written| written.fate == Fate::Committed);
+    let processed: BTreeSet<_> =
+        results.filter_map(|written| transactions.records.get(written.index?)?.input).collect();
+    let excuses = excused_attempts(history, &all);
+    let touched: BTreeMap<_, _> = transactions
+        .records
+        .iter()
+        .filter_map(|record| Some((record.input?, *excuses.get(&record.attempt)?)))
+        .collect();
+    let (starts, lost_state) =
+        (starts(history), lost_state(TRANSACTIONS_TOPIC).or(lost_state(OFFSETS_TOPIC)));
+    // The partitions in which a later input has a result, so that the processors have skipped an input and are not stuck before it.
+    let mut passed = BTreeSet::new();
+    for input in all.iter().rev().filter(|input| input.topic != OUTPUT && input.fate == Fate::Committed) {
+        let (partition, mut excuse) = ((input.topic_id, input.id.partition), touched.get(&input.id).copied());
+        if processed.contains(&input.id) {
+            passed.insert(partition);
+            verdict.judge(Check::ExactlyOnce, excuse, None);
+        } else if is_owed(history, &starts, input) {
+            excuse = excuse.or_else(|| excuse_skipped(history, input));
+            let blocked = input.blocked_by(history, &firsts);
+            let is_stuck = !passed.contains(&partition) || blocked == Some(Excuse::LostRecords);
+            let excuse = excuse.or(blocked.or(lost_state).filter(|_| is_stuck));
+            verdict.judge(Check::ExactlyOnce, excuse, Some(format!("never processed: {input:?}")));
+        }
+    }
 }
 
 /// The offset from which the group must process each partition, whatever auto.offset.reset is (transactions_80).
@@ -199,18 +264,26 @@ fn starts(history: &History) -> BTreeMap<(String, i32), i64> {
 }
 
 fn is_owed(history: &History, starts: &BTreeMap<(String, i32), i64>, input: &Written) -> bool {
-    // Offsets that name their topic can reach a new topic before the client knows of it (docs/limits.md).
-    let rules = &history.transactions.rules;
-    if (!rules.has_v2 || rules.has_old_brokers) && input.is_below_stray_offset(history) {
-        return false;
-    }
-    if rules.starts_at_beginning {
-        return input.is_kept(history);
-    }
     // A position that is no longer in the log is reset to its end.
-    let is_stable = history.archive.topic_ids(input.topic).count() == 1 && !history.may_expire_offsets();
-    starts.get(&(input.topic.to_owned(), input.id.partition)).is_some_and(|start| {
-        let has_start = !history.may_be_removed(input.topic_id, input.id.partition, *start, Duration::MAX);
-        is_stable && has_start && input.id.offset >= *start && input.is_kept(history)
-    })
+    let is_after = |start: &i64| {
+        input.id.offset >= *start
+            && !history.may_be_removed(input.topic_id, input.id.partition, *start, Duration::MAX)
+    };
+    let start = starts.get(&(input.topic.to_owned(), input.id.partition));
+    input.is_kept(history) && (history.transactions.rules.starts_at_beginning || start.is_some_and(is_after))
+}
+
+/// The excuse for an input that the processors have passed without a result.
+fn excuse_skipped(history: &History, input: &Written) -> Option<Excuse> {
+    let rules = &history.transactions.rules;
+    // Offsets that name their topic can reach a new topic before the client knows of it (docs/limits.md).
+    if (!rules.has_v2 || rules.has_old_brokers) && input.is_below_stray_offset(history) {
+        Some(Excuse::TopicRecreated)
+    } else if rules.starts_at_beginning {
+        None
+    } else if history.archive.topic_ids(input.topic).next() != Some(input.topic_id) {
+        Some(Excuse::TopicRecreated)
+    } else {
+        history.lost_offset((input.topic, input.id.partition), Duration::ZERO, Duration::MAX)
+    }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::producers::places;
+use super::verdict::{Check, Verdict};
 use crate::history::History;
 
 /// The time for the election of a controller and of the leaders, and for a client to notice them.
@@ -14,19 +15,16 @@ const ELECTION_TIME: Duration = Duration::from_secs(2);
 /// The time for a few of a consumer's default backoffs.
 const CONSUMER_BACKOFFS: Duration = Duration::from_secs(3);
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    let Some(failed_over_at) = history.failed_over_at else { return Vec::new() };
-    let mut violations = Vec::new();
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
+    let Some(failed_over_at) = history.failed_over_at else { return };
     // By client and partition: when the record before has arrived. A backlog of small requests takes its time.
     let mut arrivals = BTreeMap::new();
     let mut judge = |(client, partition, offset), ready_at: Duration, at: Duration, backoffs: Duration| {
         let before = arrivals.insert((client, partition), at).unwrap_or_default();
         let due_at = ready_at.max(failed_over_at).max(before) + ELECTION_TIME + backoffs;
-        if at > due_at {
-            violations.push(format!(
-                "slow failover: offset {offset} of partition {partition} takes c{client} until {at:?}, not {due_at:?}"
-            ));
-        }
+        let violation = (at > due_at).then(|| { format!(
+                "slow failover: offset {offset} of partition {partition} takes c{client} until {at:?}, not {due_at:?}") });
+        verdict.judge(Check::Failover, None, violation);
     };
     for place in places(history) {
         let client = place.record.producer;
@@ -43,5 +41,4 @@ pub(super) fn check(history: &History) -> Vec<String> {
             judge((read.consumer, read.partition, read.offset), committed_at, read.at, CONSUMER_BACKOFFS);
         }
     }
-    violations
 }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
+use super::verdict::{Check, Verdict};
 use crate::history::{
-    CommitResponse, ConsumerEvent, ConsumerId, EventId, History, Partition, Point, Release, Step,
+    CommitResponse, ConsumerEvent, ConsumerId, EventId, Excuse, History, OFFSETS_TOPIC, Partition, Point,
+    Release, Step,
 };
-
-pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// An offset in an OffsetCommit request.
 struct SentCommit {
@@ -23,76 +24,94 @@ impl SentCommit {
     }
 }
 
-pub(super) fn check(history: &History) -> Vec<String> {
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
+    check_generations(history, verdict);
+    check_commits(history, verdict);
+    check_callbacks(history, verdict);
+}
+
+/// The excuse for two owners of a partition, of which the first got it at `from`, and both had it at `until`.
+fn excuse_two_owners(
+    history: &History,
+    from: Duration,
+    until: Duration,
+    may_be_two_topics: bool,
+) -> Option<Excuse> {
+    // With KIP-848, the partitions of a new topic do not wait for the owners of the deleted topic with that name. Callbacks have only
+    // the name, and so have older commits.
+    if may_be_two_topics && history.was_deleted(until) && history.group.protocols.contains(&true) {
+        return Some(Excuse::TopicRecreated);
+    }
     // A coordinator that has lost its log uses generations again, and brings back members that were removed.
-    if history.has_lost(OFFSETS_TOPIC) {
-        return Vec::new();
-    }
-    let mut violations = Vec::new();
-    // A converted group, and one that was deleted while it was empty, also use generations again.
-    let may_be_deleted = history.cluster.may_pass(history.cluster.group_cleanup_interval);
-    if history.group.protocols.len() < 2 && !may_be_deleted {
-        check_generations(history, &mut violations);
-    }
-    check_commits(history, &mut violations);
-    if !has_two_topics_of_a_name(history) {
-        check_callbacks(&history.consumers.events, &mut violations);
-    }
-    violations
+    history.lost_state(OFFSETS_TOPIC, from, until)
 }
 
-/// With KIP-848, the partitions of a new topic do not wait for the owners of the deleted topic with that name. Callbacks have only
-/// the name, and so have older commits.
-fn has_two_topics_of_a_name(history: &History) -> bool {
-    !history.deleted.is_empty() && history.group.protocols.contains(&true)
-}
-
-fn check_generations(history: &History, violations: &mut Vec<String>) {
-    let mut owners = BTreeMap::new();
-    for (generation, topic, partition, client) in &history.group.assigned {
-        if let Some(other) = owners.insert((generation, topic, partition), client) {
-            violations.push(format!(
-                "two owners in a generation: c{other} and c{client} have {topic}-{partition} in {generation}"
-            ));
+fn check_generations(history: &History, verdict: &mut Verdict) {
+    let mut owners = BTreeMap::<_, Vec<_>>::new();
+    for ((generation, topic, partition, client), &(from, until)) in &history.group.assigned {
+        let others = owners.entry((generation, topic, partition)).or_default();
+        if others.is_empty() {
+            verdict.judge(Check::Owners, None, None);
         }
+        for &(other, other_from, other_until) in &*others {
+            let (from, until) = (from.min(other_from), until.max(other_until));
+            let recreation = history.has_deleted_group(from, until).then_some(Excuse::GroupRecreated);
+            let violation = format!(
+                "two owners in a generation: c{other} and c{client} have {topic}-{partition} in {generation}"
+            );
+            verdict.judge(
+                Check::Owners,
+                recreation.or(excuse_two_owners(history, from, until, false)),
+                Some(violation),
+            );
+        }
+        others.push((client, from, until));
     }
 }
 
 /// A member that is cut off may believe that it still has a partition. It really has it while its commits are accepted.
-fn check_commits(history: &History, violations: &mut Vec<String>) {
+fn check_commits(history: &History, verdict: &mut Verdict) {
+    let events = &history.consumers.events;
     let mut commits: BTreeMap<Partition, Vec<SentCommit>> = BTreeMap::new();
-    // The event at which a member has found its start, and what is wrong with that start.
-    let mut starts: BTreeMap<(ConsumerId, Partition), (EventId, Option<String>)> = BTreeMap::new();
-    for (id, event @ ConsumerEvent { consumer, partition, step, .. }) in
-        history.consumers.events.iter().enumerate()
-    {
+    // The event at which a member has found its start, and the judgement of that start. It counts if the member goes on to commit.
+    let mut starts = BTreeMap::new();
+    for (id, event @ ConsumerEvent { consumer, partition, step, .. }) in events.iter().enumerate() {
         let earlier = commits.entry(*partition).or_default();
         match *step {
             Step::Sought(_) => drop(starts.insert((*consumer, *partition), (id, None))),
             Step::LookedUp(point, sent) => {
-                let is_right = may_be_current(history, earlier, point, sent);
                 starts.insert(
                     (*consumer, *partition),
-                    (id, (!is_right).then(|| format!("wrong start: {event:?}"))),
+                    (id, Some(judge_start(history, earlier, event, point, sent))),
                 );
             }
             Step::Commit(point, response) => {
-                if let (CommitResponse::Accepted(_), Some((start, violation))) =
+                if let (CommitResponse::Accepted(_), Some((start, judgement))) =
                     (response, starts.get_mut(&(*consumer, *partition)))
                 {
-                    violations.extend(violation.take());
+                    if let Some((excuse, violation)) = judgement.take() {
+                        verdict.judge(Check::Commits, excuse, violation);
+                    }
                     let mut since = earlier.iter().rev().take_while(|other| other.id > *start);
-                    let is_rival = |other: &&SentCommit| {
+                    let rival =
+                        since.find(|other| other.consumer != *consumer && other.is_accepted_before(id));
+                    let excuse = rival.and_then(|other| {
                         // A classic member of a converted group follows the name.
                         let is_same_topic = !point.topic_id.is_zero()
                             && other.point.topic_id == point.topic_id
                             && !history.group.protocols.contains(&false);
-                        other.consumer != *consumer && (is_same_topic || !has_two_topics_of_a_name(history))
-                    };
-                    if let Some(other) = since.find(|other| is_rival(other) && other.is_accepted_before(id)) {
-                        let other = &history.consumers.events[other.id];
-                        violations
-                            .push(format!("two owners at a time: {event:?} has started before {other:?}"));
+                        let until = if let CommitResponse::Accepted(end) = response {
+                            time_of(events, end)
+                        } else {
+                            event.at
+                        };
+                        excuse_two_owners(history, events[*start].at, until, !is_same_topic)
+                    });
+                    let violation = rival.map(|other| {
+                        format!("two owners at a time: {event:?} has started before {:?}", events[other.id])
+                    });
+                    verdict.judge(Check::Owners, excuse, violation);
+                    if rival.is_some() {
                         *start = id;
                     }
                 }
@@ -103,26 +122,40 @@ fn check_commits(history: &History, violations: &mut Vec<String>) {
     }
 }
 
-/// Whether the coordinator may have this offset for a request that was sent before the event `sent`.
-fn may_be_current(history: &History, commits: &[SentCommit], point: Point, sent: EventId) -> bool {
-    let is_recreated = !history.deleted.is_empty();
+fn time_of(events: &[ConsumerEvent], id: EventId) -> Duration {
+    events.get(id).map_or(Duration::MAX, |event| event.at)
+}
+
+/// Judges whether the coordinator may have this offset for a request that was sent before the event `sent`.
+fn judge_start(
+    history: &History,
+    commits: &[SentCommit],
+    event: &ConsumerEvent,
+    point: Point,
+    sent: EventId,
+) -> (Option<Excuse>, Option<String>) {
     // It replaces the commits that were complete before it was sent.
-    let newest = commits.iter().rfind(|commit| commit.is_accepted_before(sent) && !is_recreated);
-    if point.offset < 0 {
-        return newest.is_none() || history.may_expire_offsets();
+    let newest = commits.iter().rfind(|commit| commit.is_accepted_before(sent));
+    let sources = commits.iter().filter(|commit| {
+        commit.point.offset == point.offset
+            && commit.point.may_be_in(point.topic_id)
+            && commit.response != CommitResponse::Refused
+    });
+    let is_current = |commit: &SentCommit| newest.is_none_or(|newest| !commit.is_accepted_before(newest.id));
+    if sources.clone().any(is_current) || (point.offset < 0 && newest.is_none()) {
+        return (None, None);
     }
-    let mut sources = commits
-        .iter()
-        .filter(|commit| commit.point.offset == point.offset && commit.point.may_be_in(point.topic_id));
-    sources.any(|commit| match commit.response {
-        CommitResponse::Unknown => true,
-        CommitResponse::Accepted(at) => newest.is_none_or(|newest| at > newest.id),
-        CommitResponse::Refused => false,
-    })
+    // No fault excuses an offset that no member has committed.
+    let excuse = newest.filter(|_| point.offset < 0 || sources.count() > 0).and_then(|newest| {
+        let recreation = history.was_deleted(event.at).then_some(Excuse::TopicRecreated);
+        history.lost_offset(event.partition, history.consumers.events[newest.id].at, event.at).or(recreation)
+    });
+    (excuse, Some(format!("wrong start: {event:?}")))
 }
 
 /// Two members that are both in the group never have a partition at the same time, from `assigned` to the end of `revoked`.
-fn check_callbacks(events: &[ConsumerEvent], violations: &mut Vec<String>) {
+fn check_callbacks(history: &History, verdict: &mut Verdict) {
+    let events = &history.consumers.events;
     let mut open = BTreeMap::new();
     let mut tenures: Vec<(Partition, ConsumerId, Range<EventId>)> = Vec::new();
     for (id, ConsumerEvent { consumer, partition, step, .. }) in events.iter().enumerate() {
@@ -146,10 +179,17 @@ fn check_callbacks(events: &[ConsumerEvent], violations: &mut Vec<String>) {
         {
             let both = ids.start.max(others.start)..ids.end.min(others.end);
             if !both.is_empty() && is_alive(*first, &both) && is_alive(*second, &both) {
-                violations.push(format!(
+                let excuse = excuse_two_owners(
+                    history,
+                    events[ids.start.min(others.start)].at,
+                    events[both.end].at,
+                    true,
+                );
+                let violation = format!(
                     "two owners in callbacks: {first:?} and {second:?} from {:?} on",
                     events[both.start]
-                ));
+                );
+                verdict.judge(Check::Owners, excuse, Some(violation));
             }
         }
     }

@@ -1,7 +1,6 @@
 //! Checks that a topic that was created again does not contain records of the deleted one, and that nothing of the deleted one is left.
 
-use milena_protocol::Uuid;
-
+use super::producers::{Place, places};
 use crate::history::{Held, History};
 
 pub(super) fn check(history: &History) -> Vec<String> {
@@ -15,19 +14,13 @@ pub(super) fn check(history: &History) -> Vec<String> {
             ));
         }
     }
-    for ((broker, partition), log) in &history.logs {
-        for logged in &log.records {
-            // Requests before version 13 have no topic id.
-            if [log.view.topic_id, Uuid::ZERO]
-                .iter()
-                .all(|id| !history.carried.contains(&(logged.record, *id)))
-            {
-                violations.push(format!(
-                    "of another topic: b{broker} has {logged:?} in partition {partition} of {}, to which no producer has \
-                     sent it",
-                    log.view.topic_id
-                ));
-            }
+    for Place { record, topic_id, partition, offset, .. } in places(history) {
+        let mut attempts = history.sent.get(&record).into_iter().flat_map(|sent| &sent.attempts);
+        // Requests before version 13 have no topic id.
+        if !attempts.any(|attempt| attempt.topic_id == topic_id || attempt.topic_id.is_zero()) {
+            violations.push(format!(
+                "of another topic: {record:?} is at {offset} in partition {partition} of {topic_id}, to which no producer has sent it"
+            ));
         }
     }
     violations

@@ -1,12 +1,15 @@
 //! Finds the result of each record's transaction by the markers in the log, without the brokers' index of aborted transactions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatch;
 
-use crate::history::{History, InputId, OutputRecord};
+use crate::history::{
+    ArchivedLog, Excuse, History, InputId, OFFSETS_TOPIC, OutputRecord, SendOutcome, TRANSACTIONS_TOPIC,
+    records_of,
+};
 
 /// The key of a commit marker: version 0, type 1.
 const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
@@ -20,6 +23,8 @@ pub(super) enum Fate {
     Committed,
     Aborted,
     Open,
+    /// The log no longer shows it: the record or its marker is lost, or its coordinator has lost the transaction.
+    Unknown(Excuse),
 }
 
 /// A record that has been below a high watermark.
@@ -33,51 +38,146 @@ pub(super) struct Written {
     pub(super) fate: Fate,
 }
 
-/// Returns the records of all topics that have had these names. Those of a partition are in order.
+/// Returns the records of all topics that have had these names. Those of a partition are in order, followed by its lost ones.
 pub(super) fn written(history: &History, topics: &[&'static str]) -> Vec<Written> {
-    let mut all: Vec<Written> = Vec::new();
+    let (mut all, interrupted) = (Vec::<Written>::new(), interrupted_attempts(history));
     for &topic in topics {
-        for (&(topic_id, partition), log) in history.archive.logs.iter().filter(|(_, log)| log.topic == topic)
-        {
-            let mut open = BTreeMap::<i64, Vec<usize>>::new();
-            for batch in &log.batches {
+        for ((topic_id, partition), log) in history.archive.logs_of(topic) {
+            let (mut open, mut epochs) = (BTreeMap::<i64, Vec<usize>>::new(), BTreeMap::new());
+            let lost = history.archive.lost(topic_id, partition).filter(|batch| !batch.is_control());
+            for (batch, is_lost) in
+                log.batches.iter().map(|batch| (batch, false)).chain(lost.map(|batch| (batch, true)))
+            {
                 let header = batch.header();
-                for record in batch.records(usize::MAX).into_iter().flatten().flatten() {
-                    let (key, value) = (record.key.as_deref(), record.value.as_deref());
-                    if header.attributes.is_control() {
-                        let fate = if key == Some(COMMIT_KEY) { Fate::Committed } else { Fate::Aborted };
-                        open.remove(&header.producer_id)
-                            .into_iter()
-                            .flatten()
-                            .for_each(|place| all[place].fate = fate);
+                let is_fenced =
+                    epochs.insert(header.producer_id, header.producer_epoch) > Some(header.producer_epoch);
+                for record in records_of(batch) {
+                    if batch.is_control() {
+                        let fate = if record.key.as_deref() == Some(COMMIT_KEY) {
+                            Fate::Committed
+                        } else {
+                            Fate::Aborted
+                        };
+                        for place in open.remove(&header.producer_id).unwrap_or_default() {
+                            all[place].end(fate, log, header.producer_id, record.offset);
+                        }
                         continue;
                     }
-                    let id = InputId::new(partition, record.offset, key, value);
-                    let mut written = Written { topic, topic_id, id, index: None, fate: Fate::Committed };
-                    if header.attributes.is_transactional() {
-                        (written.index, written.fate) = (OutputRecord::index_in(value), Fate::Open);
+                    let is_transactional = header.attributes.is_transactional();
+                    let index = OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
+                    let attempt =
+                        index.and_then(|index| history.transactions.records.get(index)).map(|of| of.attempt);
+                    let fate = if is_lost {
+                        Fate::Unknown(Excuse::LostRecords)
+                    } else if !is_transactional {
+                        Fate::Committed
+                    } else if attempt.is_some_and(|attempt| interrupted.contains(&attempt)) {
+                        Fate::Unknown(Excuse::LostCoordinatorState)
+                    } else if let Some(cause) = forgotten_at(log, batch)
+                        && is_fenced
+                        && history.transactions.rules.lacks_verification
+                    {
+                        // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
+                        Fate::Unknown(cause)
+                    } else {
                         open.entry(header.producer_id).or_default().push(all.len());
-                    }
-                    all.push(written);
+                        Fate::Open
+                    };
+                    all.push(Written {
+                        topic,
+                        topic_id,
+                        id: InputId::of_logged(partition, &record),
+                        index,
+                        fate,
+                    });
                 }
+            }
+            for (producer_id, places) in open {
+                places.into_iter().for_each(|place| all[place].end(Fate::Open, log, producer_id, i64::MAX));
             }
         }
     }
     all
 }
 
-/// Whether a transactional batch follows a later epoch of its producer.
-pub(super) fn has_fenced_batch(history: &History) -> bool {
-    history.archive.logs.values().any(|log| {
-        let mut epochs = BTreeMap::new();
-        let headers = log.batches.iter().map(RecordBatch::header);
-        headers.filter(|header| header.attributes.is_transactional()).any(|header| {
-            epochs.insert(header.producer_id, header.producer_epoch) > Some(header.producer_epoch)
-        })
-    })
+/// Why the leader did not know the batch's producer when it appended the batch.
+fn forgotten_at(log: &ArchivedLog, batch: &RecordBatch) -> Option<Excuse> {
+    let place = (batch.header().producer_id, batch.header().base_offset);
+    log.forgotten_producers.iter().find(|one| (one.producer_id, one.offset) == place).map(|one| one.cause)
+}
+
+/// The transactions whose result may have changed because a coordinator has lost its log.
+///
+/// A commit shows that all earlier transactions with its transactional.id have their markers, and markers are final. So a loss touches
+/// the transactions from the last commit before it to the first commit after it.
+pub(super) fn interrupted_attempts(history: &History) -> BTreeSet<usize> {
+    let (attempts, mut interrupted) = (&history.transactions.attempts, BTreeSet::new());
+    for lost_at in
+        [TRANSACTIONS_TOPIC, OFFSETS_TOPIC].iter().flat_map(|topic| history.loss_times(topic, None))
+    {
+        // An empty transaction is committed without the coordinator.
+        let sent =
+            history.transactions.records.iter().filter(|record| record.outcome != SendOutcome::Dropped);
+        let with_records: BTreeSet<_> = sent.map(|record| record.attempt).collect();
+        let is_commit =
+            |index: &usize| attempts[*index].is_committed == Some(true) && with_records.contains(index);
+        for machine in history.instances.iter().map(|instance| instance.machine).collect::<BTreeSet<_>>() {
+            let own = (0..attempts.len())
+                .filter(|index| history.instances[attempts[*index].instance].machine == machine);
+            let first = own
+                .clone()
+                .filter(is_commit)
+                .rfind(|index| attempts[*index].commit_called_at <= Some(lost_at));
+            let last = own.clone().filter(is_commit).find(|index| attempts[*index].began_at > lost_at);
+            interrupted.extend(
+                own.filter(|index| (first.unwrap_or(0)..=last.unwrap_or(usize::MAX)).contains(index)),
+            );
+        }
+    }
+    interrupted
+}
+
+/// By topic id and partition: the first offset with an unknown fate, and its excuse. A consumer may never get beyond that offset, because
+/// the transaction hangs, or because the offsets from there on were used twice.
+pub(super) fn first_unknown(all: &[Written]) -> BTreeMap<(Uuid, i32), (i64, Excuse)> {
+    let mut firsts = BTreeMap::new();
+    for written in all {
+        if let Some(excuse) = written.excuse() {
+            let first = firsts.entry((written.topic_id, written.id.partition)).or_insert((i64::MAX, excuse));
+            *first = (written.id.offset, excuse).min(*first);
+        }
+    }
+    firsts
 }
 
 impl Written {
+    /// Sets the result that a marker at `offset` gives to the record, unless its own marker may have been lost before that.
+    fn end(&mut self, fate: Fate, log: &ArchivedLog, producer_id: i64, offset: i64) {
+        let is_later = |lost: &RecordBatch| {
+            lost.header().producer_id == producer_id && lost.header().base_offset > self.id.offset
+        };
+        let mut losses = log.losses.iter().map(|loss| &loss.batches);
+        let is_cut = losses.any(|lost| lost[0].header().base_offset <= offset && lost.iter().any(is_later));
+        self.fate = if is_cut { Fate::Unknown(Excuse::LostRecords) } else { fate };
+    }
+
+    pub(super) fn excuse(&self) -> Option<Excuse> {
+        if let Fate::Unknown(excuse) = self.fate { Some(excuse) } else { None }
+    }
+
+    /// The excuse for a record that no consumer has reached. `firsts` is the result of [`first_unknown`].
+    pub(super) fn blocked_by(
+        &self,
+        history: &History,
+        firsts: &BTreeMap<(Uuid, i32), (i64, Excuse)>,
+    ) -> Option<Excuse> {
+        if history.lost_from(self.topic_id, self.id.partition).is_some_and(|lost| lost <= self.id.offset) {
+            return Some(Excuse::LostRecords);
+        }
+        let (offset, excuse) = firsts.get(&(self.topic_id, self.id.partition))?;
+        (*offset <= self.id.offset).then_some(*excuse)
+    }
+
     /// Whether a transaction has committed a higher offset of a deleted topic with this name, after this topic was created.
     pub(super) fn is_below_stray_offset(&self, history: &History) -> bool {
         let Some(created) = history.leaders.iter().find(|leader| leader.topic_id == self.topic_id) else {
@@ -100,7 +200,10 @@ impl Written {
 
     /// Whether the record is certain to be in its log at the end of the run.
     pub(super) fn is_kept(&self, history: &History) -> bool {
-        !history.deleted.contains(&self.topic_id)
+        let mut leaders = history.leaders.iter().filter(|leader| leader.topic_id == self.topic_id);
+        let is_wiped = history.cluster.wipes.last().is_some_and(|at| leaders.any(|leader| leader.at <= *at));
+        !is_wiped
+            && !history.deleted.contains_key(&self.topic_id)
             && !history.may_be_removed(self.topic_id, self.id.partition, self.id.offset, Duration::MAX)
     }
 }

@@ -6,10 +6,12 @@ mod cluster_tests;
 pub mod consumed;
 #[cfg(test)]
 mod consumer_tests;
+pub mod content;
 pub mod durability;
 mod evidence;
 pub mod exactly_once;
 pub mod failover;
+pub mod failures;
 pub mod group;
 pub mod high_watermark;
 pub mod incarnations;
@@ -29,29 +31,41 @@ pub mod replicas;
 pub mod share_group;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
+pub use self::verdict::{Tally, Verdict};
 use crate::history::History;
 
-/// All errors in a history.
+/// A checker that counts what it judges and excuses.
+type Checker = fn(&History, &mut Verdict);
+
+const CHECKERS: [Checker; 10] = [
+    acknowledged::check,
+    order::check,
+    content::check,
+    failures::check,
+    failover::check,
+    positions::check,
+    group::check,
+    exactly_once::check,
+    program_errors::check,
+    share_group::check,
+];
+
+/// Judges a history.
 #[must_use]
-pub fn check(history: &mut History) -> Vec<String> {
+pub fn check(history: &mut History) -> Verdict {
     let mut violations = std::mem::take(&mut history.broken);
     violations.extend(durability::check(history));
-    violations.extend(acknowledged::check(history));
     violations.extend(consumed::check(history));
-    violations.extend(positions::check(history));
     violations.extend(processor::check(history));
-    violations.extend(failover::check(history));
-    violations.extend(exactly_once::check(history));
-    violations.extend(group::check(history));
-    violations.extend(program_errors::check(history));
-    violations.extend(share_group::check(history));
-    violations.extend(order::check(history));
     violations.extend(high_watermark::check(history));
     violations.extend(leaders::check(history));
     violations.extend(incarnations::check(history));
     violations.extend(replicas::check(history));
     violations.extend(producers::check(history));
-    violations.extend(liveness::check(history));
-    violations
+    let mut verdict = Verdict { violations, ..Verdict::default() };
+    CHECKERS.iter().for_each(|check| check(history, &mut verdict));
+    verdict.violations.extend(liveness::check(history));
+    verdict
 }

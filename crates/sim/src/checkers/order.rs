@@ -8,53 +8,65 @@ use std::collections::BTreeMap;
 use milena_protocol::Uuid;
 
 use super::producers::{Conditions, Place, places};
-use crate::history::{History, Outcome, RecordId, Sent};
+use super::verdict::{Check, Verdict};
+use crate::history::{Excuse, History, Outcome, RecordId, Sent, TOPIC};
 
-pub(super) fn check(history: &History) -> Vec<String> {
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let conditions = Conditions::of_all(history);
-    let mut violations = Vec::new();
-    let mut seen: BTreeMap<(Uuid, RecordId), Place> = BTreeMap::new();
-    // By topic, partition, machine and producer: the last record that has an order.
-    let mut last: BTreeMap<(Uuid, i32, u32, u32), (u64, Place)> = BTreeMap::new();
+    let mut first_copies: BTreeMap<(Uuid, RecordId), Place> = BTreeMap::new();
+    // By topic, partition, machine and producer: of the records so far, the one that was queued last.
+    let mut newest: BTreeMap<(Uuid, i32, u32, u32), (u64, Place)> = BTreeMap::new();
     for place in places(history).filter(|place| !place.is_lost) {
         let Place { topic_id, partition, record, .. } = place;
-        let Some(conditions) = conditions.get(&record.producer) else { continue };
-        if let Some(before) = seen.insert((topic_id, record), place)
-            && is_written_once(conditions)
-        {
-            violations.push(format!("twice: {before:?} and {place:?}"));
+        let (Some(conditions), Some(sent)) = (conditions.get(&record.producer), history.sent.get(&record))
+        else {
             continue;
+        };
+        let promises = &conditions.machine.promises;
+        let excuse = if promises.is_idempotent { history.forgotten_producer(sent) } else { None };
+        let earlier = first_copies.insert((topic_id, record), place);
+        if promises.is_idempotent || promises.retries == 0 || conditions.is_undisturbed {
+            let violation = earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
+            verdict.judge(Check::Duplicates, excuse, violation);
+            if earlier.is_some() {
+                continue;
+            }
         }
-        let sent = history
-            .sent
-            .get(&record)
-            .filter(|sent| sent.is_placed && has_order(sent, &place, conditions, history));
-        if let Some(queued) = sent.and_then(|sent| sent.queued)
-            && let Some((order, before)) =
-                last.insert((topic_id, partition, record.producer, queued.client), (queued.order, place))
-            && order > queued.order
-        {
-            violations.push(format!("out of order: {place:?} was queued before {before:?}"));
+        let Some(queued) = sent.queued.filter(|_| sent.is_placed) else { continue };
+        let excuse = if promises.is_idempotent || conditions.is_untroubled() {
+            excuse
+        } else if promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy(sent, &place) {
+            reused_offset(sent, &place, history)
+        } else {
+            continue;
+        };
+        let key = (topic_id, partition, record.producer, queued.client);
+        let (order, before) = newest.entry(key).or_insert((queued.order, place));
+        let violation = (*order > queued.order)
+            .then(|| format!("out of order: {place:?} was queued before {before:?}: {sent:?}"));
+        if violation.is_none() && (excuse.is_none() || promises.is_idempotent) {
+            (*order, *before) = (queued.order, place);
         }
+        verdict.judge(Check::Order, excuse, violation);
     }
-    violations
 }
 
-fn is_written_once(conditions: &Conditions<'_>) -> bool {
-    conditions.has_sequences() || conditions.machine.promises.retries == 0 || conditions.is_undisturbed
+/// With one request in flight, only the acknowledged copies have an order. An attempt whose response was lost may still be written late.
+fn is_acknowledged_copy(sent: &Sent, place: &Place) -> bool {
+    let outcome = Outcome::Acknowledged { partition: Some(place.partition), offset: Some(place.offset) };
+    sent.outcome.as_ref().is_some_and(|(_, known)| *known == outcome)
 }
 
-/// Whether this copy of the record must be behind those that were queued before it.
-fn has_order(sent: &Sent, place: &Place, conditions: &Conditions<'_>, history: &History) -> bool {
-    let promises = &conditions.machine.promises;
-    // With one request in flight, an attempt whose response was lost may still be written late.
-    let is_acknowledged_copy = || {
-        let outcome = Outcome::Acknowledged { partition: Some(place.partition), offset: Some(place.offset) };
-        sent.outcome.as_ref().is_some_and(|(_, known)| *known == outcome)
-            && !history.has_lost_any()
-            && history.deleted.is_empty()
-    };
-    conditions.has_sequences()
-        || conditions.is_untroubled()
-        || (promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy())
+/// The excuse for a copy that may have the acknowledged offset only by chance, because another log has used that offset too.
+fn reused_offset(sent: &Sent, place: &Place, history: &History) -> Option<Excuse> {
+    if sent.attempts.len() == 1 {
+        None
+    } else if history.lost_from(place.topic_id, place.partition).is_some_and(|lost| lost <= place.offset) {
+        Some(Excuse::LostRecords)
+    } else {
+        let mut others = history.archive.topic_ids(TOPIC).filter(|id| *id != place.topic_id);
+        others
+            .any(|id| history.archive.end_offset(id, place.partition) > place.offset)
+            .then_some(Excuse::TopicRecreated)
+    }
 }

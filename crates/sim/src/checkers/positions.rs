@@ -11,22 +11,36 @@ use milena::consumer::StartAt;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::evidence::Evidence;
-use super::group::OFFSETS_TOPIC;
+use super::verdict::{Check, Verdict};
 use crate::history::{
-    CommitResponse, ConsumerEvent, ConsumerState, EventId, History, NO_PARTITION, Point, Step,
+    CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, History, NO_PARTITION, OFFSETS_TOPIC,
+    Point, Step,
 };
 
-pub(super) fn check(history: &History) -> Vec<String> {
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut tracks = BTreeMap::new();
-    let mut violations = history.consumers.violations.clone();
+    verdict.violations.extend_from_slice(&history.consumers.violations);
     for (id, event) in history.consumers.events.iter().enumerate() {
         let track =
             tracks.entry((event.consumer, event.partition)).or_insert_with(|| Track::new(history, event));
-        if let Some(what) = track.apply(id, event) {
-            violations.push(format!("{what}: c{} {event:?}", track.consumer.machine));
-        }
+        let violation =
+            track.apply(id, event).map(|what| format!("{what}: c{} {event:?}", track.consumer.machine));
+        let (check, excuse) = match event.step {
+            Step::Returned(_) | Step::Position(_) => (Check::Positions, None),
+            // A position in a new topic does not count as stored, so there may be nothing to commit.
+            Step::Confirmed { .. } if track.consumer.stores_offsets() => (Check::Commits, track.recreation()),
+            Step::Closed { .. } if event.partition != NO_PARTITION => (Check::Commits, track.recreation()),
+            Step::Commit(..) | Step::Confirmed { .. } => (Check::Commits, None),
+            Step::Failed(_, code, _) => {
+                (Check::Errors, track.excuse_error(event, code).filter(|_| violation.is_some()))
+            }
+            _ => {
+                verdict.violations.extend(violation);
+                continue;
+            }
+        };
+        verdict.judge(check, excuse, violation);
     }
-    violations
 }
 
 /// Where the next poll continues.
@@ -61,6 +75,8 @@ struct Track<'a> {
     /// The responses from this event on can move the cursor.
     cursor_since: EventId,
     is_paused: bool,
+    /// Whether the topic was deleted before the current event.
+    is_recreated: bool,
     /// The topics whose records were returned, in order.
     topic_ids: Vec<Uuid>,
     seeks: Vec<StartAt>,
@@ -81,6 +97,7 @@ impl<'a> Track<'a> {
             cursor: Cursor::Unassigned,
             cursor_since: 0,
             is_paused: false,
+            is_recreated: false,
             topic_ids: Vec::new(),
             seeks: Vec::new(),
             shows_assignments: true,
@@ -92,6 +109,7 @@ impl<'a> Track<'a> {
     /// Follows an event. Returns what is wrong with it.
     fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
         self.evidence.add(id, &event.step);
+        self.is_recreated = self.history.was_deleted(event.at);
         match event.step {
             Step::Assigned(start) => {
                 self.has_listener = true;
@@ -119,7 +137,9 @@ impl<'a> Track<'a> {
             }
             Step::OutOfRange(_) => self.ownership.has_jumped = true,
             Step::EpochEnd(end) => {
-                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end && !self.history.has_lost_any());
+                let (topic, partition) = event.partition;
+                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end)
+                    || self.history.has_lost(topic, Some(partition), Duration::ZERO, event.at);
             }
             // The partition returns records and was not released, so this is a late copy of the request.
             Step::LookedUp(..) if self.has_listener && matches!(self.cursor, Cursor::Next(_)) => {}
@@ -144,8 +164,8 @@ impl<'a> Track<'a> {
             .then(|| "assigned twice".to_owned())
     }
 
-    fn is_recreated(&self) -> bool {
-        !self.history.deleted.is_empty()
+    fn recreation(&self) -> Option<Excuse> {
+        self.is_recreated.then_some(Excuse::TopicRecreated)
     }
 
     fn read(&mut self, point: Point) -> Option<String> {
@@ -173,7 +193,7 @@ impl<'a> Track<'a> {
                 (handled.chain(accepted).copied().chain(starts).chain(self.seek_targets()).collect(), true)
             }
         };
-        if self.evidence.allows(from, point, self.cursor_since, is_new_topic && self.is_recreated()) {
+        if self.evidence.allows(from, point, self.cursor_since, is_new_topic && self.is_recreated) {
             return None;
         }
         Some(match self.cursor {
@@ -213,12 +233,12 @@ impl<'a> Track<'a> {
         if self.cursor == Cursor::Start(StartAt::Committed) {
             from.extend(self.evidence.resolve(StartAt::Committed, self.cursor_since));
         }
-        if self.evidence.allows(from.clone(), point, *since, self.is_recreated()) {
+        if self.evidence.allows(from.clone(), point, *since, self.is_recreated) {
             return true;
         }
         // A seek stores nothing, but a seek back takes back what was stored.
         let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
-        let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated());
+        let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated);
         let resets: Vec<_> = resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
         // A reset after a seek may take the commit back. That skips nothing.
         let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
@@ -238,7 +258,7 @@ impl<'a> Track<'a> {
 
     /// Whether the position has only moved forward.
     fn is_steady(&self) -> bool {
-        !self.ownership.has_jumped && !self.is_recreated()
+        !self.ownership.has_jumped && !self.is_recreated
     }
 
     /// The steps of this track in a range of the history.
@@ -254,8 +274,6 @@ impl<'a> Track<'a> {
         call: std::ops::Range<EventId>,
         offset: i64,
     ) -> Option<String> {
-        // A position in a new topic does not count as stored.
-        let may_have_none = self.is_recreated() && self.consumer.stores_offsets();
         let returned = call.end;
         let is_covered = self.steps(event, call).any(|step| match step {
             Step::Commit(point, CommitResponse::Accepted(at)) => {
@@ -263,8 +281,7 @@ impl<'a> Track<'a> {
             }
             _ => false,
         });
-        (!is_covered && !may_have_none)
-            .then(|| "made up a commit that the coordinator has not accepted".to_owned())
+        (!is_covered).then(|| "made up a commit that the coordinator has not accepted".to_owned())
     }
 
     fn check_closed(&self, event: &ConsumerEvent, call: std::ops::Range<EventId>) -> Option<String> {
@@ -272,7 +289,7 @@ impl<'a> Track<'a> {
         if event.partition == NO_PARTITION {
             return (!steps.any(|step| *step == Step::Leaves)).then(|| "closed without leaving".to_owned());
         }
-        let is_committed = steps.any(|step| matches!(step, Step::Commit(..))) || self.is_recreated();
+        let is_committed = steps.any(|step| matches!(step, Step::Commit(..)));
         (!is_committed).then(|| "closed without a commit".to_owned())
     }
 
@@ -282,31 +299,40 @@ impl<'a> Track<'a> {
         let is_static = consumer.setting("group.instance.id").is_some();
         let is_expected = match (kind, code) {
             (ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated, _) => {
-                consumer.offset_reset() == "none"
-                    && (self.evidence.has_lost_position() || self.is_recreated())
+                consumer.offset_reset() == "none" && (self.evidence.has_lost_position() || self.is_recreated)
             }
             (ErrorKind::UnknownTopic, _) => consumer.setting("milena.missing.topic.timeout.ms").is_some(),
-            (ErrorKind::Unsupported, _) => history.consumers.has_old_brokers,
             // The static member before this one has crashed, and its session has not ended yet.
             (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
             // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
             (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
-                // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-                // A former coordinator that is cut off may still have an earlier id.
-                let has_late_join = history.group.unanswered_joins.get(&consumer.machine) > Some(&0);
-                is_static && (has_late_join || history.has_moved(OFFSETS_TOPIC, Duration::ZERO, event.at))
+                is_static && history.group.unanswered_joins.get(&consumer.machine) > Some(&0)
             }
             _ => false,
         };
-        let mut injected = history.injected_errors.iter().filter(|(client, ..)| *client == consumer.machine);
         is_expected
-            || injected.any(|(.., injected)| {
-                code == Some(*injected)
-                    || *injected == ErrorCode::GROUP_ID_NOT_FOUND
+            || history.injected_into(consumer.machine, Duration::ZERO, event.at).any(|injected| {
+                code == Some(injected.code)
+                    || injected.code == ErrorCode::GROUP_ID_NOT_FOUND
                         && code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
-                    || *injected == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
+                    || injected.code == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
             })
-            || consumer.is_extreme
             || code.is_some_and(|code| history.consumers.expected_errors.contains(&code))
+    }
+
+    fn excuse_error(&self, event: &ConsumerEvent, code: Option<ErrorCode>) -> Option<Excuse> {
+        let is_fenced = code == Some(ErrorCode::FENCED_INSTANCE_ID)
+            && self.consumer.setting("group.instance.id").is_some();
+        // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
+        // A former coordinator that is cut off may still have an earlier id.
+        if is_fenced && self.history.has_moved(OFFSETS_TOPIC, Duration::ZERO, event.at) {
+            Some(Excuse::CoordinatorMoved)
+        } else if self.history.consumers.has_old_brokers
+            && matches!(event.step, Step::Failed(ErrorKind::Unsupported, ..))
+        {
+            Some(Excuse::OldBroker)
+        } else {
+            self.consumer.is_extreme.then_some(Excuse::ExtremeSetting)
+        }
     }
 }

@@ -11,7 +11,7 @@ use milena::record::RecordHeader;
 
 use crate::history::{
     CallEnd, CommitResponse, ConsumerEvent, DEAD_LETTER_TOPIC, EventId, History, Partition, Point,
-    ProcessorRules, Step, WorkMetrics, WorkStep, content_hash, records_of,
+    ProcessorRules, Step, WorkMetrics, WorkStep, record_hash, records_of,
 };
 use crate::sim::client_clock_ms;
 
@@ -51,7 +51,7 @@ fn dead_letters(history: &History) -> StoredLetters {
         if names.eq(added.iter().map(|header| header.key.to_string())) {
             let values = added[..5].iter().map(|header| header.value.as_deref().unwrap_or_default());
             let values: Vec<_> = values.map(String::from_utf8_lossy).collect();
-            let content = content_hash(record.key.as_deref(), record.value.as_deref(), own);
+            let content = record_hash(&record.key, &record.value, own.iter().cloned());
             letters.entry((content, values.join(" "))).or_default().push(record.timestamp);
         }
     }
@@ -169,9 +169,9 @@ struct Model<'a> {
     has_violation: bool,
 }
 
-type Verdict = Result<(), &'static str>;
+type Judgement = Result<(), &'static str>;
 
-fn ensure(is_true: bool, violation: &'static str) -> Verdict {
+fn ensure(is_true: bool, violation: &'static str) -> Judgement {
     if is_true { Ok(()) } else { Err(violation) }
 }
 
@@ -192,7 +192,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    fn apply(&mut self, id: EventId, event: &ConsumerEvent) -> Verdict {
+    fn apply(&mut self, id: EventId, event: &ConsumerEvent) -> Judgement {
         let &ConsumerEvent { at, partition, ref step, .. } = event;
         let tenure = self.tenures.entry(partition).or_default();
         match *step {
@@ -206,8 +206,10 @@ impl<'a> Model<'a> {
                 tenure.covered_until = tenure.covered_until.max(point.offset);
             }
             Step::Sought(_) | Step::OutOfRange(_) => tenure.has_jumped = true,
-            Step::EpochEnd(_) => tenure.has_jumped |= self.history.has_lost_any(),
-            Step::Commit(point, response) => return self.commit(partition, point, response),
+            Step::EpochEnd(_) => {
+                tenure.has_jumped |= self.history.has_lost(partition.0, Some(partition.1), Duration::ZERO, at);
+            }
+            Step::Commit(point, response) => return self.commit(event, point, response),
             Step::Released(_) => return self.release(id, event),
             Step::Work(WorkStep::Measured(metrics)) => return self.check_metrics(metrics, at),
             Step::Work(step) => {
@@ -220,7 +222,7 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    fn apply_work(&mut self, id: EventId, event: &ConsumerEvent, step: WorkStep) -> Verdict {
+    fn apply_work(&mut self, id: EventId, event: &ConsumerEvent, step: WorkStep) -> Judgement {
         let (rules, at, partition) = (self.rules, event.at, event.partition);
         let tenure = self.tenures.entry(partition).or_default();
         match step {
@@ -304,11 +306,11 @@ impl<'a> Model<'a> {
         Ok((tenure, index))
     }
 
-    fn commit(&mut self, partition: Partition, point: Point, response: CommitResponse) -> Verdict {
-        let tenure = self.tenures.entry(partition).or_default();
+    fn commit(&mut self, event: &ConsumerEvent, point: Point, response: CommitResponse) -> Judgement {
+        let tenure = self.tenures.entry(event.partition).or_default();
         // An offset without a topic id may be that of a new topic. `positions` follows these.
         let is_of_topic = |work: &Work| {
-            self.history.deleted.is_empty()
+            !self.history.was_deleted(event.at)
                 || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id
         };
         let passes = |work: &Work| work.point.offset < point.offset && !work.is_covered && is_of_topic(work);
@@ -320,7 +322,7 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    fn start(&mut self, event: &ConsumerEvent, returned: EventId) -> Verdict {
+    fn start(&mut self, event: &ConsumerEvent, returned: EventId) -> Judgement {
         let rules = self.rules;
         self.counts.in_work += 1;
         ensure(self.counts.in_work <= rules.concurrency, "too many handlers")?;
@@ -345,7 +347,7 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    fn end(&mut self, event: &ConsumerEvent, returned: EventId, end: CallEnd) -> Verdict {
+    fn end(&mut self, event: &ConsumerEvent, returned: EventId, end: CallEnd) -> Judgement {
         let (rules, at, is_aborted) = (self.rules, event.at, self.is_aborted);
         self.counts.in_work -= 1;
         let (tenure, index) = self.find(event.partition, returned)?;
@@ -377,7 +379,7 @@ impl<'a> Model<'a> {
     }
 
     /// `content` is None if the write has failed.
-    fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Verdict {
+    fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Judgement {
         let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
         let (tenure, index) = self.find(event.partition, returned)?;
         let Work { point: Point { offset, .. }, calls, queued_at, progress, .. } = tenure.window[index];
@@ -401,7 +403,7 @@ impl<'a> Model<'a> {
         ensure(is_stored, "the dead letter is missing, or has wrong content")
     }
 
-    fn release(&mut self, id: EventId, event: &ConsumerEvent) -> Verdict {
+    fn release(&mut self, id: EventId, event: &ConsumerEvent) -> Judgement {
         let (history, rules, at) = (self.history, self.rules, event.at);
         let tenure = self.tenures.entry(event.partition).or_default();
         tenure.is_released = true;
@@ -430,8 +432,8 @@ impl<'a> Model<'a> {
         };
         let is_disturbed = tenure.has_jumped
             || history.consumers.has_old_brokers && history.consumers.events[id..].iter().any(is_refusal)
-            || !history.deleted.is_empty()
-            || history.injected_errors.iter().any(|(client, ..)| *client == machine);
+            || history.was_deleted(at)
+            || history.injected_into(machine, Duration::ZERO, at).next().is_some();
         let is_committed =
             |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);
         let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;
@@ -442,7 +444,7 @@ impl<'a> Model<'a> {
     }
 
     /// Checks that no record could have started since the last step. After a fault, the consumer may hold its records back.
-    fn check_idle_time(&self, at: Duration) -> Verdict {
+    fn check_idle_time(&self, at: Duration) -> Judgement {
         let rules = &self.rules;
         if !rules.is_healthy || at <= self.stepped_at + SLACK || self.counts.in_work >= rules.concurrency {
             return Ok(());
@@ -464,7 +466,7 @@ impl<'a> Model<'a> {
         ensure(!reading.any(has_ready), "held up a record whose key is free")
     }
 
-    fn check_metrics(&self, measured: WorkMetrics, at: Duration) -> Verdict {
+    fn check_metrics(&self, measured: WorkMetrics, at: Duration) -> Judgement {
         // The metrics are those at the end of the last turn.
         if at <= self.stepped_at || self.rules.may_freeze {
             return Ok(());

@@ -1,12 +1,15 @@
 //! Tests the checkers of producers with a correct history, and with histories that have exactly one error.
 
 use bytes::Bytes;
-use milena::ErrorKind;
+use milena::{ErrorCode, ErrorKind};
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
-use super::{acknowledged, failover, order, producers};
-use crate::history::{Failure, History, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent};
+use super::{Verdict, acknowledged, failover, failures, order, producers};
+use crate::history::{
+    Excuse, Failure, ForgottenProducer, History, Outcome, Overrun, ProduceAttempt, ProducerHistory, Queued,
+    RecordId, Sent,
+};
 use crate::plan::{TOPIC, secs};
 
 const TOPIC_ID: Uuid = Uuid([2; 16]);
@@ -16,20 +19,20 @@ fn history(log: &[u64]) -> History {
     let mut history = History { topic_id: TOPIC_ID, healed_at: secs(10), ..History::default() };
     let machine = history.producers.entry(0).or_default();
     (machine.clients, machine.has_recovered, machine.world.has_faults) = (1, true, true);
-    machine.world.request_limit = usize::MAX;
     let promises = &mut machine.promises;
     (promises.acks, promises.is_idempotent, promises.retries) = (-1, true, 1_000);
     (promises.time_to_deliver, promises.recovery_time) = (secs(60), Some(secs(5)));
-    promises.max_request_size = 1_000;
+    (promises.max_request_size, promises.delivery_timeout) = (1_000, secs(7));
     for number in 0..3 {
         let (id, at) = (RecordId { producer: 0, number }, secs(number));
         let outcome = Outcome::Acknowledged { partition: Some(0), offset: None };
         let queued = Some(Queued { at, client: 0, order: number });
+        let attempts =
+            vec![ProduceAttempt { at, response: Some((at, ErrorCode::NONE)), ..ProduceAttempt::default() }];
         history.sent.insert(
             id,
-            Sent { at, is_placed: true, queued, outcome: Some((at, outcome)), ..Sent::default() },
+            Sent { at, is_placed: true, queued, outcome: Some((at, outcome)), attempts, ..Sent::default() },
         );
-        history.answered.insert(id);
     }
     let mut builder = BatchBuilder::new(Vec::new());
     for number in log {
@@ -52,11 +55,32 @@ fn fail_last(history: &mut History, at: u64, maybe_written: bool) {
     let failure = Failure {
         kind: ErrorKind::Timeout,
         code: None,
+        partition: Some(0),
         is_retriable: true,
         maybe_written,
         text: String::new(),
     };
     last(history).outcome = Some((secs(at), Outcome::Failed(failure)));
+}
+
+/// The last record fails with a code that it has got in its only response.
+fn refuse_last(history: &mut History, code: ErrorCode) {
+    fail_last(history, 3, true);
+    let sent = last(history);
+    sent.attempts[0].response = Some((secs(3), code));
+    if let Some((_, Outcome::Failed(failure))) = &mut sent.outcome {
+        (failure.kind, failure.code) = (ErrorKind::Refused, Some(code));
+    }
+}
+
+/// The last record is sent at 2 s and again at 4 s. The leader forgets a producer at this time.
+fn forget(history: &mut History, producer_id: i64, seconds: u64) {
+    let attempts = &mut last(history).attempts;
+    attempts[0].response = Some((secs(3), ErrorCode::REQUEST_TIMED_OUT));
+    attempts.push(ProduceAttempt { at: secs(4), response: Some((secs(5), ErrorCode::NONE)), ..attempts[0] });
+    let forgotten =
+        ForgottenProducer { at: secs(seconds), producer_id, offset: 3, cause: Excuse::ProducerExpired };
+    history.archive.log_mut(TOPIC, TOPIC_ID, 0).forgotten_producers.push(forgotten);
 }
 
 fn use_acks_1(history: &mut History) {
@@ -92,11 +116,15 @@ fn checkers_of_producers_find_exactly_the_error() {
         (&[0, 1, 2, 2], |_| {}, "twice"),
         (&[0, 1, 2, 2], use_acks_1, ""),
         (&[0, 1, 2, 2], use_acks_1_without_faults, "twice"),
+        (&[0, 1, 2, 2], |history| forget(history, 0, 4), ""),
+        (&[0, 1, 2, 2], |history| forget(history, 1, 4), "twice"),
+        (&[0, 1, 2, 2], |history| forget(history, 0, 6), "twice"),
+        (&[0, 1, 1, 2], |history| forget(history, 0, 4), "twice"),
         (&[0, 2, 1], |_| {}, "out of order"),
         (&[0, 2, 1], |history| last(history).is_placed = false, ""),
         (&[0, 2, 1], use_acks_1, ""),
         (&[0, 2, 1], use_acks_1_without_faults, "out of order"),
-        (ALL, |history| _ = history.answered.pop_last(), "made up"),
+        (ALL, |history| last(history).attempts.clear(), "made up"),
         (ALL, |history| last(history).partition = Some(1), "in another partition"),
         (ALL, |history| last(history).queued = None, "written but not queued"),
         (ALL, |history| last(history).partitioner_calls = 2, "the partitioner is asked again"),
@@ -110,7 +138,30 @@ fn checkers_of_producers_find_exactly_the_error() {
         ),
         (ALL, |history| fail_last(history, 9, true), ""),
         (ALL, |history| fail_last(history, 9, false), "written but reported as not written"),
-        (ALL, |history| fail_last(history, 62, true), "failed though all was well"),
+        (ALL, |history| fail_last(history, 8, true), "failed without a reason"),
+        (&[0, 1], |history| refuse_last(history, ErrorCode::TOPIC_AUTHORIZATION_FAILED), ""),
+        (&[0, 1], |history| refuse_last(history, ErrorCode::NOT_ENOUGH_REPLICAS), "failed without a reason"),
+        (
+            &[0, 1],
+            |history| refuse_last(history, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
+            "failed without a reason",
+        ),
+        (
+            &[0, 1],
+            |history| {
+                refuse_last(history, ErrorCode::NOT_ENOUGH_REPLICAS);
+                machine(history).promises.retries = 0;
+            },
+            "",
+        ),
+        (
+            ALL,
+            |history| {
+                fail_last(history, 62, true);
+                machine(history).promises.delivery_timeout = secs(60);
+            },
+            "failed though all was well",
+        ),
         (
             ALL,
             |history| {
@@ -138,9 +189,9 @@ fn checkers_of_producers_find_exactly_the_error() {
     for (index, (log, change, expected)) in cases.iter().enumerate() {
         let mut history = history(log);
         change(&mut history);
-        let violations = [acknowledged::check, order::check, producers::check, failover::check]
-            .map(|check| check(&history))
-            .concat();
+        let mut violations =
+            Verdict::of(&history, &[acknowledged::check, order::check, failures::check, failover::check]);
+        violations.extend(producers::check(&history));
         let kinds: Vec<_> = violations.iter().filter_map(|violation| violation.split(':').next()).collect();
         assert_eq!(kinds.concat(), *expected, "case {index}: {violations:?}");
     }

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use milena::{ErrorCode, ErrorKind, Fault};
+use milena_protocol::messages::{TransactionLogKey, TransactionLogValue};
+use milena_protocol::{ApiKey, Decoder, Message};
 
-use super::group::OFFSETS_TOPIC;
-use crate::history::{History, Instance, ProgramError};
+use super::verdict::{Check, Verdict};
+use crate::history::{Excuse, History, Instance, OFFSETS_TOPIC, ProgramError, TRANSACTIONS_TOPIC};
 
 /// A producer repeats its first InitProducerId only after this time (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
@@ -13,8 +15,8 @@ const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 /// The default of transaction.timeout.ms.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The default of transactional.id.expiration.ms.
-const ID_EXPIRATION: Duration = Duration::from_hours(7 * 24);
+/// The state of a transaction whose abort is decided, in the log of its coordinator.
+const PREPARE_ABORT: i8 = 3;
 
 /// The errors of a producer or a static member that was replaced.
 const FENCED: [ErrorCode; 5] = [
@@ -25,38 +27,46 @@ const FENCED: [ErrorCode; 5] = [
     ErrorCode::FENCED_INSTANCE_ID,
 ];
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = Vec::new();
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for instance in &history.instances {
         let name = &instance.name;
         if let Some(init) =
             instance.inits.iter().find(|init| instance.initialized_at.is_some_and(|at| init.at > at))
         {
-            violations.push(format!("initialized again: {name} would fence its successor: {init:?}"));
+            verdict.violations.push(format!("initialized again: {name} would fence its successor: {init:?}"));
         }
-        let unexplained = instance.errors.iter().find(|error| !is_explained(history, instance, error));
-        violations.extend(
-            unexplained
-                .map(|ProgramError { at, error }| format!("unexplained error: {name} at {at:?}: {error}")),
-        );
+        // A fenced producer returns the same error from each further call.
+        let fence = instance.errors.iter().find(|error| is_fence(error));
+        if fence.is_none() && instance.initialized_at.is_some() {
+            verdict.judge(Check::Fencing, None, None);
+        }
+        for found @ ProgramError { at, error } in
+            instance.errors.iter().filter(|error| !is_fence(error)).chain(fence)
+        {
+            let violation = (!has_cause(history, instance, found))
+                .then(|| format!("unexplained error: {name} at {at:?}: {error}"));
+            let excuse = violation.as_ref().and_then(|_| excuse(history, instance, found));
+            verdict.judge(if is_fence(found) { Check::Fencing } else { Check::Errors }, excuse, violation);
+        }
     }
-    violations
 }
 
-fn is_explained(history: &History, instance: &Instance, ProgramError { at, error }: &ProgramError) -> bool {
+fn is_fence(ProgramError { error, .. }: &ProgramError) -> bool {
+    error.is_fatal() && error.code().is_some_and(|code| FENCED.contains(&code))
+}
+
+fn has_cause(
+    history: &History,
+    instance: &Instance,
+    found @ ProgramError { at, error }: &ProgramError,
+) -> bool {
+    let mut injected = history.injected_into(instance.machine, instance.started_at, *at);
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => false,
-        _ if history.injected_errors.iter().any(|(machine, ..)| *machine == instance.machine) => true,
-        (ErrorKind::Unsupported, _) if history.transactions.rules.has_old_brokers => true,
-        // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, Duration::ZERO, *at) => {
-            true
-        }
+        (_, Some(code)) if !code.is_retriable() && injected.any(|injected| injected.code == code) => true,
         // As in Kafka, offsets meet a fatal error if their transaction times out between their verification and their write.
         (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH)) if may_time_out_early(history, instance) => true,
-        (_, Some(code)) if error.is_fatal() && FENCED.contains(&code) => {
-            may_be_fenced(history, instance, *at)
-        }
+        _ if is_fence(found) => was_replaced(history, instance, *at),
         (_, Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)) => true,
         (ErrorKind::Config | ErrorKind::Corrupt | ErrorKind::Unsupported | ErrorKind::NotAuthorized, _) => {
             false
@@ -67,12 +77,50 @@ fn is_explained(history: &History, instance: &Instance, ProgramError { at, error
     }
 }
 
+fn excuse(
+    history: &History,
+    own: &Instance,
+    found @ ProgramError { at, error }: &ProgramError,
+) -> Option<Excuse> {
+    let rules = &history.transactions.rules;
+    // As in Kafka, only the memory of a coordinator has the epoch before the last one. Without it, the coordinator cannot tell a repeated
+    // request or a transaction that has timed out from a replaced producer.
+    let needs_last_epoch = matches!(own.raised_from[..], [.., before, last] if before == last)
+        || may_time_out_early(history, own);
+    // The client has read a response to such an InitProducerId, but cannot know what the coordinator has done.
+    let mut injected = history.injected_into(own.machine, own.started_at, *at);
+    match (error.kind(), error.code()) {
+        (ErrorKind::Bug, _) => None,
+        _ if injected.any(|of| {
+            !of.code.is_retriable()
+                || of.api == ApiKey::InitProducerId
+                || of.code == ErrorCode::CORRUPT_MESSAGE
+        }) =>
+        {
+            Some(Excuse::InjectedError)
+        }
+        (ErrorKind::Unsupported, _) if rules.has_old_brokers => Some(Excuse::OldBroker),
+        // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, Duration::ZERO, *at) => {
+            Some(Excuse::CoordinatorMoved)
+        }
+        _ if !is_fence(found) => None,
+        _ if rules.has_old_init => Some(Excuse::OldBroker),
+        _ if needs_last_epoch && history.has_moved(TRANSACTIONS_TOPIC, own.started_at, *at) => {
+            Some(Excuse::CoordinatorMoved)
+        }
+        // The coordinator gives out epochs again that the partitions have seen already.
+        _ => history.lost_state(TRANSACTIONS_TOPIC, Duration::ZERO, *at),
+    }
+}
+
 /// Whether a jump of a clock may let the coordinator abort a transaction before the producer does.
 fn may_time_out_early(history: &History, instance: &Instance) -> bool {
     history.cluster.clock_skew_max >= instance.transaction_timeout.unwrap_or(TRANSACTION_TIMEOUT)
 }
 
-fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
+/// Whether another request or the coordinator itself has really taken the epoch from a producer.
+fn was_replaced(history: &History, own: &Instance, at: Duration) -> bool {
     let rules = &history.transactions.rules;
     let others =
         history.instances.iter().filter(|other| other.machine == own.machine && other.name != own.name);
@@ -83,18 +131,22 @@ fn may_be_fenced(history: &History, own: &Instance, at: Duration) -> bool {
     let last_init = own.inits.last().map_or(Duration::ZERO, |init| init.at);
     let has_late_copy =
         own.inits.iter().any(|init| !init.has_response && init.at + FIRST_INIT_PAUSE <= last_init);
-    // As in Kafka, only the memory of a coordinator has the epoch before the last one.
-    let has_repeated = matches!(own.raised_from[..], [.., before, last] if before == last);
-    // Without it, the coordinator cannot tell a transaction that has timed out from a replaced producer.
-    let may_have_timed_out = may_time_out_early(history, own);
-    // Below version 2, the coordinator fences a producer whose transaction has timed out.
+    let records =
+        history.coordinator_records::<TransactionLogKey>(TRANSACTIONS_TOPIC, own.started_at, Duration::MAX);
+    let mut states =
+        records.filter(|(key, _)| own.name.starts_with(&key.transactional_id)).map(|(_, value)| {
+            let mut value = Decoder::new(value?);
+            let version = value.i16("version").ok()?;
+            TransactionLogValue::decode(&mut value, version).ok()
+        });
+    // A tombstone shows that the transactional.id has expired. Below version 2, a timeout fences the producer too.
+    let has_timed_out = |state: TransactionLogValue| {
+        let age_ms = state.transaction_last_update_timestamp_ms - state.transaction_start_timestamp_ms;
+        let skew_ms = history.cluster.clock_skew_max.as_millis() as i64 * 2;
+        state.transaction_status == PREPARE_ABORT && age_ms + skew_ms >= state.transaction_timeout_ms.into()
+    };
+    let fences_at_timeout = !rules.has_v2 || rules.has_old_brokers;
     has_rival
         || has_late_copy
-        || ((has_repeated || may_have_timed_out)
-            && history.has_moved("__transaction_state", own.started_at, at))
-        || !rules.has_v2
-        || rules.has_old_brokers
-        || rules.may_expire_ids
-        || history.cluster.clock_skew_max >= ID_EXPIRATION
-        || history.has_lost_any()
+        || states.any(|state| state.is_none_or(|state| fences_at_timeout && has_timed_out(state)))
 }

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::markers::{Fate, Written, written};
-use crate::history::{History, QueuedRecord, ShareRules};
+use super::markers::{Fate, Written, first_unknown, written};
+use super::verdict::{Check, Verdict};
+use crate::history::{Excuse, History, QueuedRecord, SHARE_STATE_TOPIC, ShareRules};
 use crate::plan::{LEDGER, TOPIC};
 
 /// The longest time from the sending of a fetch until it locks records, with delays and its wait.
@@ -13,54 +14,65 @@ const FETCH_LIFETIME: Duration = Duration::from_secs(20);
 /// A fetch without a response may still be waiting for records until this age.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(6);
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    let Some(rules) = history.share.rules else { return Vec::new() };
-    let mut violations = history.share.unfounded.clone();
-    // As in Kafka, the state of a share group has no leader epochs to notice that offsets are used again.
-    if history.has_lost_any() {
-        return violations;
-    }
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
+    let Some(rules) = history.share.rules else { return };
+    verdict.violations.extend_from_slice(&history.share.unfounded);
     let log: BTreeMap<_, _> =
         written(history, &[TOPIC, LEDGER]).into_iter().map(|written| (written.id, written)).collect();
     for (id, record) in &history.share.records {
-        let kind = match log.get(id) {
-            None => "delivered but not in the log",
+        let (kind, excuse) = match log.get(id) {
+            None => (Some("delivered but not in the log"), None),
             Some(written)
                 if rules.is_read_committed && record.is_returned && written.fate != Fate::Committed =>
             {
-                "aborted record was delivered"
+                (Some("aborted record was delivered"), written.excuse())
             }
-            _ if record.confirmed_at.is_some() && record.fetched_at > record.confirmed_at => {
-                "delivered after its commit"
+            Some(written) if record.confirmed_at.is_some() && record.fetched_at > record.confirmed_at => {
+                (Some("delivered after its commit"), lost_progress(history, written, record.delivered_at))
             }
-            _ if record.delivery_count > rules.delivery_limit => "delivered too often",
-            _ => continue,
+            _ => ((record.delivery_count > rules.delivery_limit).then_some("delivered too often"), None),
         };
-        violations.push(format!("{kind}: {id:?}: {record:?}"));
+        verdict.judge(Check::ShareGroup, excuse, kind.map(|kind| format!("{kind}: {id:?}: {record:?}")));
     }
-    let dropped = unhandled(history, rules)
-        .into_iter()
-        .filter(|written| !may_be_exhausted(history, rules, written, history.cluster.lasted));
-    violations.extend(dropped.map(|written| {
-        format!("dropped from the queue: {written:?}: {:?}", history.share.records.get(&written.id))
-    }));
-    violations
+    for (written, excuse) in unhandled(history, rules) {
+        if !may_be_exhausted(history, rules, &written, history.cluster.lasted) {
+            let violation =
+                format!("dropped from the queue: {written:?}: {:?}", history.share.records.get(&written.id));
+            verdict.judge(Check::ShareGroup, excuse, Some(violation));
+        }
+    }
+}
+
+/// The excuse for a record whose state the group may have lost by this time. As in Kafka, that state has no leader epochs, so the group
+/// also does not notice that a partition uses its offsets again.
+fn lost_progress(history: &History, written: &Written, at: Duration) -> Option<Excuse> {
+    let written_at =
+        history.committed_at(written.topic_id, written.id.partition, written.id.offset).unwrap_or_default();
+    let has_lost_records = history.has_lost(written.topic, Some(written.id.partition), written_at, at);
+    written
+        .excuse()
+        .or(history.lost_state(SHARE_STATE_TOPIC, written_at, at))
+        .or(has_lost_records.then_some(Excuse::LostRecords))
 }
 
 /// Whether the group has nothing left to deliver at `now`, as far as its members can tell.
 pub(crate) fn is_finished(history: &History, now: Duration) -> bool {
-    let Some(rules) = history.share.rules.filter(|_| !history.has_lost_any()) else { return true };
+    let Some(rules) = history.share.rules else { return true };
     let last_delivery =
         history.share.records.values().map(|record| record.delivered_at).max().unwrap_or_default();
     let is_quiet = now > last_delivery + rules.lock_timeout;
-    unhandled(history, rules).iter().all(|written| is_quiet && may_be_exhausted(history, rules, written, now))
+    let mut unhandled = unhandled(history, rules).into_iter();
+    unhandled.all(|(written, excuse)| {
+        is_quiet && (excuse.is_some() || may_be_exhausted(history, rules, &written, now))
+    })
 }
 
-/// The records that the group must deliver, and that no program has accepted or rejected.
-fn unhandled(history: &History, rules: ShareRules) -> Vec<Written> {
+/// The records that the group must deliver, and that no program has accepted or rejected, with their excuses.
+fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excuse>)> {
     let is_handled = |record: &QueuedRecord| !record.accepted_on.is_empty() || !record.rejected_on.is_empty();
     let mut started = None;
     let mut all = written(history, &[TOPIC, LEDGER]);
+    let firsts = first_unknown(&all);
     all.retain(|written| {
         let (record, partition) =
             (history.share.records.get(&written.id), Some((written.topic_id, written.id.partition)));
@@ -73,7 +85,12 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<Written> {
             && (written.fate == Fate::Committed || !rules.is_read_committed)
             && written.is_kept(history)
     });
-    all
+    let excuse = |written: &Written| {
+        // A group without a state starts again where share.auto.offset.reset says.
+        let restart = history.lost_state(SHARE_STATE_TOPIC, Duration::ZERO, Duration::MAX);
+        written.blocked_by(history, &firsts).or(restart.filter(|_| !rules.starts_at_beginning))
+    };
+    all.iter().map(|written| (*written, excuse(written))).collect()
 }
 
 /// Whether the record may have had its last delivery, also in responses that no client has received.

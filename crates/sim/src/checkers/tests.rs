@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
+use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
-use super::check;
-use crate::history::{FinalLog, Held, History, Leader, Logged, Read, RecordId, Refused, Watermark};
+use crate::history::{
+    Content, Held, History, Leader, ProduceAttempt, Read, RecordId, Refused, Sent, Watermark, content_hash,
+};
 
 /// The topic that exists at the end.
 const TOPIC: Uuid = Uuid([2; 16]);
@@ -21,24 +22,12 @@ fn record(number: u64) -> RecordId {
     RecordId { producer: 0, number }
 }
 
-fn log(broker: i32) -> FinalLog {
-    let logged = |number: u64| Logged {
-        offset: i64::try_from(number).unwrap_or(0),
-        leader_epoch: 0,
-        record: record(number),
-    };
-    let view = ReplicaView {
-        topic: "orders".to_owned(),
-        topic_id: TOPIC,
-        partition: 0,
-        leads: broker == 1,
-        leader: 1,
-        leader_epoch: 0,
-        high_watermark: 3,
-        log_start_offset: 0,
-        log_end_offset: 3,
-    };
-    FinalLog { view, records: (0..3).map(logged).collect() }
+fn digest(number: u64) -> u64 {
+    content_hash(None, Some(record(number).to_string().as_bytes()), [])
+}
+
+fn check(history: &mut History) -> Vec<String> {
+    super::check(history).violations
 }
 
 fn watermark(broker: i32, seconds: u64, offset: i64) -> Watermark {
@@ -53,10 +42,6 @@ fn watermark(broker: i32, seconds: u64, offset: i64) -> Watermark {
     }
 }
 
-fn read(topic_id: Uuid, offset: i64, number: u64) -> Read {
-    Read { at: at(3), consumer: 1, topic_id, partition: 0, offset, record: record(number) }
-}
-
 fn leader(topic_id: Uuid, broker: i32) -> Leader {
     Leader { at: at(0), topic_id, partition: 0, leader_epoch: 0, broker }
 }
@@ -65,25 +50,39 @@ fn held(broker: i32, topic_id: Uuid) -> Held {
     Held { broker, topic_id: Some(topic_id), partition: 0 }
 }
 
-/// A correct history: all records are acknowledged, read, and on two replicas. The last one is sent after all faults are healed.
+/// A correct history: three records are committed and read.
 fn fine() -> History {
-    let offset = |number: u64| i64::try_from(number).unwrap_or(0);
     let mut history = History {
         prompt_consumers: [1].into(),
         watermarks: vec![watermark(1, 1, 1), watermark(1, 2, 3)],
         consumer_watermarks: [(1, vec![watermark(1, 1, 1), watermark(1, 2, 3)])].into(),
         leaders: vec![leader(DELETED, 2), leader(TOPIC, 1)],
-        carried: (0..3).map(|number| (record(number), TOPIC)).collect(),
         topic_id: TOPIC,
         held: vec![held(1, TOPIC), held(2, TOPIC)],
-        logs: [((1, 0), log(1)), ((2, 0), log(2))].into(),
         assignments: [(0, vec![1, 2])].into(),
-        in_sync: [(0, (1, vec![1, 2]))].into(),
         healed_at: at(10),
         calm_at: Some(at(30)),
         ..History::default()
     };
-    history.read.extend((0..3).map(|number| read(TOPIC, offset(number), number)));
+    let mut builder = BatchBuilder::new(Vec::new());
+    for (offset, number) in (0..).zip(0..3) {
+        let content = Content { digest: digest(number), ..Content::default() };
+        let attempts = vec![ProduceAttempt { topic_id: TOPIC, ..ProduceAttempt::default() }];
+        history.sent.insert(record(number), Sent { content, attempts, ..Sent::default() });
+        builder.append(0, None, Some(record(number).to_string().as_bytes()), &[]);
+        let content = (0, digest(number));
+        history.read.push(Read {
+            at: at(3),
+            consumer: 1,
+            topic: "orders",
+            topic_id: TOPIC,
+            partition: 0,
+            offset,
+            content,
+        });
+    }
+    let batch = RecordBatch::parse(&mut builder.seal(Seal::default()).into()).unwrap();
+    history.archive.log_mut("orders", TOPIC, 0).push(batch, at(2));
     history
 }
 
@@ -114,7 +113,6 @@ fn checker_finds_a_refused_offset_that_was_visible() {
 #[test]
 fn checker_finds_a_consumer_that_is_slow_after_a_failover() {
     finds("slow failover", |history| {
-        history.archive.log_mut("orders", TOPIC, 0).advances.push((3, at(2)));
         history.failed_over_at = Some(at(4));
         history.read[2].at = at(10);
     });
@@ -123,9 +121,15 @@ fn checker_finds_a_consumer_that_is_slow_after_a_failover() {
 #[test]
 fn checker_finds_a_record_of_another_topic() {
     finds("of another topic", |history| {
-        history.carried.remove(&(record(1), TOPIC));
-        history.carried.insert((record(1), DELETED));
+        history.sent.get_mut(&record(1)).unwrap().attempts[0].topic_id = DELETED;
     });
+}
+
+#[test]
+fn checker_finds_changed_content() {
+    finds("changed", |history| history.sent.get_mut(&record(1)).unwrap().content.digest = digest(2));
+    finds("changed", |history| history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5));
+    finds("read but not committed", |history| history.read[1].content = (0, digest(2)));
 }
 
 #[test]

@@ -20,8 +20,8 @@ use super::operator::Control;
 use super::program::{Polled, Program, error_partition, partition_of};
 use super::reading::Order;
 use crate::history::{
-    CallEnd, DEAD_LETTER_TOPIC, EventId, NO_PARTITION, Partition, ProcessorRules, Release, Step, WorkMetrics,
-    WorkStep, content_hash,
+    CallEnd, DEAD_LETTER_TOPIC, EventId, InputId, NO_PARTITION, Partition, ProcessorRules, Release, Step,
+    WorkMetrics, WorkStep, content_hash,
 };
 use crate::operator::topics;
 use crate::plan::{Habit, ProcessorPlan, ms, secs};
@@ -250,7 +250,7 @@ impl Service {
         // The records share this copy of the name. Its address tells them from the same records in another poll.
         records.topic = Arc::from(&*records.topic);
         for record in records.iter().flatten() {
-            let key = record.key.as_deref().map(|key| content_hash(Some(key), None, &[]));
+            let key = record.key.as_deref().map(|key| content_hash(Some(key), None, []));
             let parts = [&record.key, &record.value].into_iter().flatten();
             let bytes = parts.map(bytes::Bytes::len).sum::<usize>() + record.headers.encoded_len();
             let polled = self.program.receive(record);
@@ -294,9 +294,7 @@ impl Service {
         let Some((partition, returned)) = self.find(record) else { return };
         if is_written {
             self.program.sim.visit("a processor wrote a dead letter");
-            let headers: Vec<_> = record.headers.iter().collect();
-            let content = content_hash(record.key.as_deref(), record.value.as_deref(), &headers);
-            self.record(partition, WorkStep::Written(returned, content));
+            self.record(partition, WorkStep::Written(returned, InputId::of(record).digest));
             self.finish(partition, returned);
         } else {
             self.program.sim.visit("a processor could not write a dead letter");

@@ -11,8 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::chance::Chance;
 use crate::history::{
-    ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned, Partition, Point, Read, RecordId, Release, Step,
-    fingerprint,
+    ConsumerId, ConsumerState, EventId, InputId, NO_PARTITION, Owned, Partition, Point, Read, Release, Step,
 };
 use crate::memory::Charged;
 use crate::note;
@@ -136,27 +135,23 @@ impl Program {
     pub(super) fn receive(&self, record: ConsumerRecord) -> Polled {
         let _uncharged = Charged::to_nobody();
         let (partition, offset) = (partition_of(&record.topic, record.partition), record.offset);
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
-        let content = fingerprint(record.timestamp, key, value);
+        let (timestamp, digest) = (record.timestamp, InputId::of(&record).digest);
         let topic_id = self.with_state(|state| {
             state.owned.entry(partition).and_modify(|owned| owned.position = None);
-            state.served.get(&(partition, offset, content)).copied()
+            state.served.get(&(partition, offset, timestamp, digest)).copied()
         });
-        match (topic_id, RecordId::of(key, value)) {
-            (None, _) => self
+        match topic_id {
+            None => self
                 .report(&format!("invented a record that no broker has sent, at {offset} of {partition:?}")),
-            (Some(topic_id), Some(record)) if partition.0 == TOPIC && !topic_id.is_zero() => {
-                let read = Read {
-                    at: self.sim.now(),
-                    consumer: self.machine,
-                    topic_id,
-                    partition: partition.1,
-                    offset,
-                    record,
-                };
-                self.sim.history().read.push(read);
-            }
-            _ => {}
+            Some(topic_id) => self.sim.history().read.push(Read {
+                at: self.sim.now(),
+                consumer: self.machine,
+                topic: partition.0,
+                topic_id,
+                partition: partition.1,
+                offset,
+                content: (timestamp, digest),
+            }),
         }
         let returned =
             self.record(partition, Step::Returned(Point { topic_id: topic_id.unwrap_or_default(), offset }));

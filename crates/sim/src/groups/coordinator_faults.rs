@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::chance::Chance;
 use crate::faults::Fault;
+use crate::history::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use crate::plan::{TOPIC, Workload, ms, secs};
 use crate::sim::Sim;
 
@@ -27,8 +28,6 @@ const STANDALONE_REQUESTS: [ApiKey; 4] =
 /// Half of the faults wait for an acknowledgement, which the leader passes to the share coordinator.
 const SHARE_REQUESTS: [ApiKey; 4] =
     [ApiKey::ShareGroupHeartbeat, ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::ShareAcknowledge];
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
-const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// Runs until `until`.
 pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use milena_protocol::Uuid;
 use milena_protocol::records::{Record, RecordBatch};
 
+use super::promises::Excuse;
+
 /// The key of a commit marker: version 0, type 1.
 const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
 
@@ -42,6 +44,11 @@ impl Archive {
         self.topics.iter().filter(move |(name, _)| name == topic).map(|(_, id)| *id)
     }
 
+    /// The logs of all topics that have had this name, with their topic ids and partitions.
+    pub fn logs_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = ((Uuid, i32), &'a ArchivedLog)> {
+        self.logs.iter().filter(move |(_, log)| log.topic == topic).map(|(key, log)| (*key, log))
+    }
+
     /// The log of a partition. Creates it if it is new.
     pub fn log_mut(&mut self, topic: &str, topic_id: Uuid, partition: i32) -> &mut ArchivedLog {
         if self.topics.iter().all(|(_, id)| *id != topic_id) {
@@ -63,6 +70,19 @@ pub struct Loss {
     pub batches: Vec<RecordBatch>,
     /// The other replicas, each with the offset up to which its disk had all committed records.
     pub holders: Vec<(i32, i64)>,
+}
+
+/// A leader has received a batch of a producer whose earlier batches it no longer knew.
+#[derive(Debug, Clone, Copy)]
+pub struct ForgottenProducer {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The producer id.
+    pub producer_id: i64,
+    /// The end of the leader's log.
+    pub offset: i64,
+    /// Why the leader was allowed to forget it.
+    pub cause: Excuse,
 }
 
 /// A log start offset that no replica has had before.
@@ -100,12 +120,14 @@ pub struct ArchivedLog {
     pub batches: Vec<RecordBatch>,
     /// The offset after them.
     pub end_offset: i64,
-    /// Each end offset that was higher than all before it, with its time.
+    /// The end offset of each of these batches, and when it was committed.
     pub advances: Vec<(i64, Duration)>,
     /// The newest epoch of a leader.
     pub leader_epoch: i32,
     /// The losses, oldest first.
     pub losses: Vec<Loss>,
+    /// The producers that leaders have forgotten, oldest first.
+    pub forgotten_producers: Vec<ForgottenProducer>,
     /// The advances of the log start offset, oldest first.
     pub removals: Vec<Removal>,
     /// The highest offset in a DeleteRecords request.
@@ -118,6 +140,8 @@ pub struct ArchivedLog {
     pub may_miss_tombstones: bool,
     /// What a leader has committed after the next one had taken over.
     pub late_commits: Vec<RecordBatch>,
+    /// When it has done that.
+    pub late_commit_times: Vec<Duration>,
 }
 
 impl ArchivedLog {
@@ -127,9 +151,7 @@ impl ArchivedLog {
             compactable.add(&batch, at);
         }
         self.end_offset = batch.header().next_offset();
-        if self.advances.last().is_none_or(|(end, _)| *end < self.end_offset) {
-            self.advances.push((self.end_offset, at));
-        }
+        self.advances.push((self.end_offset, at));
         self.batches.push(batch);
     }
 
@@ -185,6 +207,7 @@ impl ArchivedLog {
         }
         if !missing.is_empty() || !self.losses.is_empty() {
             self.end_offset = self.batches.last().map_or(0, |batch| batch.header().next_offset());
+            self.advances.retain(|(end, _)| *end <= self.end_offset);
         }
         if let Some(compactable) = self.compactable.as_mut().filter(|_| !missing.is_empty()) {
             // A transaction whose marker is lost may still be aborted.

@@ -1,7 +1,6 @@
 //! [`ConsumerHistory`]: what the programs with consumers have done, and what the brokers have sent to them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -202,8 +201,8 @@ pub struct ConsumerState {
     pub refused_at: Option<Duration>,
     /// The size of the largest batch that it has got, after decompression.
     pub largest_batch: usize,
-    /// The topic ids of the records that brokers have sent to it, by partition, offset and [`fingerprint`].
-    pub served: BTreeMap<(Partition, i64, u64), Uuid>,
+    /// The topic ids of the records that brokers have sent to it, by partition, offset, timestamp and content hash.
+    pub served: BTreeMap<(Partition, i64, i64, u64), Uuid>,
 }
 
 impl ConsumerState {
@@ -263,12 +262,4 @@ impl ConsumerHistory {
         self.events.push(ConsumerEvent { at, consumer, partition, step });
         self.events.len() - 1
     }
-}
-
-/// A hash of a record's content.
-#[must_use]
-pub fn fingerprint(timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    (timestamp, key, value).hash(&mut hasher);
-    hasher.finish()
 }

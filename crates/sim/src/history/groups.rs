@@ -1,6 +1,7 @@
 //! [`GroupHistory`]: the recorded events of a group's coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::consumers::ConsumerId;
 
@@ -8,7 +9,8 @@ use super::consumers::ConsumerId;
 #[derive(Debug, Clone, Default)]
 pub struct GroupHistory {
     /// The assignments in the coordinator's responses: generation or member epoch, name or id of the topic, partition, and the member's machine.
-    pub assigned: BTreeSet<(i32, String, i32, u32)>,
+    /// Each has the time of its first request and of its last response.
+    pub assigned: BTreeMap<(i32, String, i32, u32), (Duration, Duration)>,
     /// Whether members have used the classic protocol (false), and KIP-848 (true). A conversion of the group uses generations again.
     pub protocols: BTreeSet<bool>,
     /// How many JoinGroup requests without a member id have had no response, by machine.

@@ -1,10 +1,8 @@
 //! [`WorkStep`]: what a program with a processor records, besides the steps of each consumer.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use milena::processor::Order;
-use milena::record::RecordHeader;
 
 /// The topic for the dead letters of processors.
 pub const DEAD_LETTER_TOPIC: &str = "failed-orders";
@@ -86,7 +84,7 @@ pub enum WorkStep {
     Ended(usize, CallEnd),
     /// The producer has got the acknowledgement of a dead letter.
     Acknowledged,
-    /// The processor takes the dead letter as written. The number is the record's [`content_hash`].
+    /// The processor takes the dead letter as written. The number is the record's [`content_hash`](super::content_hash).
     Written(usize, u64),
     /// A write of the dead letter has failed.
     NotWritten(usize),
@@ -106,13 +104,4 @@ pub enum WorkStep {
     GaveUp(i64),
     /// The program has read the metrics.
     Measured(WorkMetrics),
-}
-
-/// A hash of what a dead letter keeps of its record.
-#[must_use]
-pub fn content_hash(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[RecordHeader]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    (key, value).hash(&mut hasher);
-    headers.iter().for_each(|header| (&header.key, &header.value).hash(&mut hasher));
-    hasher.finish()
 }

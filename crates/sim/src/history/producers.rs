@@ -1,10 +1,11 @@
 //! The records that producers have sent, their results, and what the settings of each producer promise.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use milena::{Error, ErrorCode, ErrorKind};
+use milena_protocol::Uuid;
 
 /// A record that a program has passed to a producer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -23,6 +24,16 @@ pub struct Sent {
     pub outcome: Option<(Duration, Outcome)>,
     /// How often the program's partitioner was asked for it.
     pub partitioner_calls: u32,
+    /// The requests that have carried it, oldest first.
+    pub attempts: Vec<ProduceAttempt>,
+}
+
+impl Sent {
+    /// Whether the client has read this code in a response for the record.
+    #[must_use]
+    pub fn has_response(&self, code: ErrorCode) -> bool {
+        self.attempts.iter().any(|attempt| attempt.response.is_some_and(|(_, found)| found == code))
+    }
 }
 
 /// The properties of a record's content.
@@ -38,20 +49,19 @@ pub struct Content {
     pub digest: u64,
 }
 
-impl Content {
-    /// Describes a record.
-    pub fn of<'a>(
-        key: Option<&[u8]>,
-        value: Option<&[u8]>,
-        headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
-        timestamp: Option<i64>,
-    ) -> Self {
-        let mut hasher = DefaultHasher::new();
-        (key, value).hash(&mut hasher);
-        headers.for_each(|header| header.hash(&mut hasher));
-        let size = [key, value].into_iter().flatten().map(<[u8]>::len).sum();
-        Self { size, has_key: key.is_some(), timestamp, digest: hasher.finish() }
-    }
+/// A Produce request that has carried a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ProduceAttempt {
+    /// When the client wrote it, since the start of the run.
+    pub at: Duration,
+    /// The topic id. It is zero before version 13.
+    pub topic_id: Uuid,
+    /// The partition.
+    pub partition: i32,
+    /// The producer id of the batch.
+    pub producer_id: i64,
+    /// When the client read the response, and its code. Without a response, the request can take effect at any later time.
+    pub response: Option<(Duration, ErrorCode)>,
 }
 
 /// How a record entered a producer.
@@ -86,6 +96,8 @@ pub struct Failure {
     pub kind: ErrorKind,
     /// The broker's code.
     pub code: Option<ErrorCode>,
+    /// The partition that the error names.
+    pub partition: Option<i32>,
     /// Whether the record itself is not the cause.
     pub is_retriable: bool,
     /// Whether the record may be in the log.
@@ -99,6 +111,7 @@ impl From<&Error> for Failure {
         Self {
             kind: error.kind(),
             code: error.code(),
+            partition: error.partition(),
             is_retriable: error.is_retriable(),
             maybe_written: error.maybe_written(),
             text: error.to_string(),
@@ -127,6 +140,8 @@ pub struct ProducerPromises {
     pub max_request_size: usize,
     /// `buffer.memory`.
     pub buffer_memory: usize,
+    /// `delivery.timeout.ms`.
+    pub delivery_timeout: Duration,
     /// `delivery.timeout.ms` without `linger.ms`.
     pub time_to_deliver: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
@@ -144,12 +159,8 @@ pub struct ProducerWorld {
     pub has_faults: bool,
     /// Whether the link may need longer for a burst than the producer waits.
     pub is_slow: bool,
-    /// The size of a request above which a broker or a proxy closes the connection.
-    pub request_limit: usize,
     /// Whether brokers close idle connections within the run. A request may be on its way then.
     pub closes_idle_connections: bool,
-    /// Whether brokers look for expired producers within the run.
-    pub expires_producers: bool,
 }
 
 /// A call or a delivery that has taken longer than its timeout.
@@ -187,6 +198,12 @@ pub struct ProducerHistory {
     pub queued: u64,
     /// The periods in which its process was stopped.
     pub freezes: Vec<RangeInclusive<Duration>>,
+    /// From when on each of its producers may give up its records, because the program has closed it.
+    pub close_deadlines: BTreeMap<u32, Duration>,
+    /// When its connections were closed, by either side.
+    pub disconnects: Vec<Duration>,
+    /// When a proxy or a broker has closed a connection because a request was too large.
+    pub oversized_requests: Vec<Duration>,
     /// The calls that ended late.
     pub overruns: Vec<Overrun>,
     /// The size of its largest request with several records.

@@ -3,6 +3,9 @@
 use std::time::Duration;
 
 use milena::Error;
+use milena_protocol::records::Record;
+
+use super::record_hash;
 
 /// An error that a program got.
 #[derive(Debug, Clone)]
@@ -47,26 +50,25 @@ pub struct Instance {
     pub errors: Vec<ProgramError>,
 }
 
-/// Identifies a record of an input. A topic that is created again uses its offsets again, so the content is a part of it.
+/// Identifies a record in a log. A topic that is created again uses its offsets again, so the content is a part of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InputId {
     /// The partition.
     pub partition: i32,
     /// The offset.
     pub offset: i64,
-    digest: u64,
+    /// The [`content_hash`](super::content_hash).
+    pub digest: u64,
 }
 
 impl InputId {
-    /// Returns the id of a record with this key and value.
-    #[must_use]
-    pub fn new(partition: i32, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
-        let bytes = key.into_iter().chain(value).flat_map(|bytes| bytes.iter().take(64));
-        let digest = bytes.fold(0_u64, |hash, byte| hash.wrapping_mul(257).wrapping_add(u64::from(*byte)));
-        Self { partition, offset, digest }
+    pub(crate) fn of(record: &milena::ConsumerRecord) -> Self {
+        let digest = record_hash(&record.key, &record.value, record.headers.iter());
+        Self { partition: record.partition, offset: record.offset, digest }
     }
 
-    pub(crate) fn of(record: &milena::ConsumerRecord) -> Self {
-        Self::new(record.partition, record.offset, record.key.as_deref(), record.value.as_deref())
+    pub(crate) fn of_logged(partition: i32, record: &Record) -> Self {
+        let digest = record_hash(&record.key, &record.value, record.headers.iter());
+        Self { partition, offset: record.offset, digest }
     }
 }

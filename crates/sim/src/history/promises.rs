@@ -5,12 +5,44 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use milena_broker::simulation::ReplicaView;
-use milena_protocol::Uuid;
+use milena_protocol::messages::{ConsumerGroupMetadataKey, GroupMetadataKey, OffsetCommitKey};
 use milena_protocol::records::RecordBatch;
+use milena_protocol::{Decoder, RecordKey, Uuid};
 use milena_storage::LogConfig;
 
-use super::{ArchivedLog, History, TOPIC};
+use super::{History, OFFSETS_TOPIC, Sent, TOPIC, records_of};
+
+/// An event after which Kafka itself does not keep a promise. It excuses only the records, commits and transactions that it has touched,
+/// never a whole run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Excuse {
+    /// A leader has forgotten the producer after producer.id.expiration.ms.
+    ProducerExpired,
+    /// A leader has forgotten the producer, because retention, compaction or DeleteRecords had removed its batches.
+    ProducerBatchesRemoved,
+    /// The partition has lost committed records, with a disk or in an unclean election.
+    LostRecords,
+    /// The same has happened to the log of a coordinator, or the whole cluster was wiped.
+    LostCoordinatorState,
+    /// The topic was deleted and created again.
+    TopicRecreated,
+    /// The coordinator has deleted the offset after offsets.retention.minutes.
+    OffsetExpired,
+    /// The coordinator has deleted the empty group or converted it to the other protocol, so its generations start again.
+    GroupRecreated,
+    /// A coordinator has moved, and the new one lacks what the old one had only in its memory.
+    CoordinatorMoved,
+    /// A proxy or a broker has closed the connection because of the size of a request.
+    RequestTooLarge,
+    /// The proxy has sent the client an error that no broker would send there.
+    InjectedError,
+    /// The broker is too old for a request that the client needs.
+    OldBroker,
+    /// The client has a setting at the far end of its range.
+    ExtremeSetting,
+}
 
 /// A replica's batches at the end of the run.
 #[derive(Debug, Clone)]
@@ -38,8 +70,6 @@ pub struct ClusterHistory {
     pub clock_skew_max: Duration,
     /// offsets.retention.minutes. `None` if no offset expires.
     pub offsets_retention: Option<Duration>,
-    /// offsets.retention.check.interval.ms. Each check also deletes the empty groups without offsets. `None` if there is no check.
-    pub group_cleanup_interval: Option<Duration>,
     /// producer.id.expiration.ms. `None` if no producer expires.
     pub producer_id_expiration: Option<Duration>,
     /// The duration of the run. Set at its end.
@@ -67,11 +97,48 @@ impl History {
         self.archive.lost(topic_id, partition).map(|batch| batch.header().base_offset).min()
     }
 
-    /// Whether a topic with this name has lost committed records, also by a wipe of the cluster. It may be an internal topic.
+    /// When a leader of a topic with this name began to work without records that were committed. `None` stands for all partitions.
     #[must_use]
-    pub fn has_lost(&self, topic: &str) -> bool {
-        !self.cluster.wipes.is_empty()
-            || self.archive.logs.values().any(|log| log.topic == topic && self.is_incomplete(log))
+    pub fn loss_times(&self, topic: &str, partition: Option<i32>) -> Vec<Duration> {
+        let (mut times, damaged) = (self.cluster.wipes.clone(), &self.cluster.damaged_brokers);
+        for ((topic_id, number), log) in self.archive.logs_of(topic) {
+            if partition.is_some_and(|partition| partition != number) {
+                continue;
+            }
+            times.extend(log.losses.iter().map(|loss| loss.at));
+            times.extend(log.late_commit_times.iter().filter(|_| !log.losses.is_empty()));
+            // A gap shows a changed base offset.
+            for pair in log.batches.windows(2).filter(|_| !damaged.is_empty()) {
+                let (end, start) = (pair[0].header().next_offset(), pair[1].header().base_offset);
+                times.extend(self.committed_at(topic_id, number, start).filter(|_| end < start));
+            }
+            // A coordinator's log has no retention, so a later start shows that its first segment is lost. Each later leader loads that log.
+            let mut removals = log.removals.iter().filter(|_| topic.starts_with("__"));
+            if let Some(removal) = removals.find(|removal| damaged.contains(&removal.broker)) {
+                let leaders =
+                    self.leaders.iter().filter(|of| (of.topic_id, of.partition) == (topic_id, number));
+                times.extend(leaders.map(|leader| leader.at).filter(|at| *at >= removal.at));
+            }
+        }
+        times
+    }
+
+    /// Whether one of the [`loss_times`](Self::loss_times) lies in this period.
+    #[must_use]
+    pub fn has_lost(&self, topic: &str, partition: Option<i32>, from: Duration, until: Duration) -> bool {
+        self.loss_times(topic, partition).iter().any(|at| (from..=until).contains(at))
+    }
+
+    /// The excuse for what a coordinator does at `until`, if it has lost its log since `from`.
+    #[must_use]
+    pub fn lost_state(&self, topic: &str, from: Duration, until: Duration) -> Option<Excuse> {
+        self.has_lost(topic, None, from, until).then_some(Excuse::LostCoordinatorState)
+    }
+
+    /// Whether the topic was deleted by this time.
+    #[must_use]
+    pub fn was_deleted(&self, at: Duration) -> bool {
+        self.deleted.values().chain(&self.cluster.wipes).any(|deleted_at| *deleted_at <= at)
     }
 
     /// Whether a partition of a topic has changed its leader or its epoch in this time.
@@ -82,22 +149,6 @@ impl History {
             .iter()
             .filter(|leader| leader.leader_epoch > 0 && (from..=until).contains(&leader.at));
         later.any(|leader| self.archive.topic_ids(topic).any(|id| id == leader.topic_id))
-    }
-
-    /// Whether any topic has lost committed records.
-    #[must_use]
-    pub fn has_lost_any(&self) -> bool {
-        !self.cluster.wipes.is_empty() || self.archive.logs.values().any(|log| self.is_incomplete(log))
-    }
-
-    /// A coordinator's log has no retention, so a later start shows that its first segment is lost. A gap shows a changed base offset.
-    fn is_incomplete(&self, log: &ArchivedLog) -> bool {
-        let mut movers = log.removals.iter().map(|removal| removal.broker);
-        let is_gap = |pair: &[RecordBatch]| pair[0].header().next_offset() < pair[1].header().base_offset;
-        !log.losses.is_empty()
-            || (!self.cluster.damaged_brokers.is_empty() && log.batches.windows(2).any(is_gap))
-            || (log.topic.starts_with("__")
-                && movers.any(|broker| self.cluster.damaged_brokers.contains(&broker)))
     }
 
     /// The highest log start offset that a replica has had by this time.
@@ -115,20 +166,63 @@ impl History {
             || offset < self.log_start_offset(topic_id, partition, at)
     }
 
-    /// Whether a coordinator may have removed committed offsets because of their age.
-    #[must_use]
-    pub fn may_expire_offsets(&self) -> bool {
-        self.cluster.may_pass(self.cluster.offsets_retention)
+    /// The records of one type that a coordinator has committed to its log in this period. A tombstone has no value.
+    pub fn coordinator_records<K: RecordKey>(
+        &self,
+        topic: &'static str,
+        from: Duration,
+        until: Duration,
+    ) -> impl Iterator<Item = (K, Option<Bytes>)> {
+        let batches = self.archive.logs_of(topic).flat_map(move |((topic_id, partition), log)| {
+            log.batches.iter().filter(move |batch| {
+                let at = self.committed_at(topic_id, partition, batch.header().base_offset);
+                !batch.is_control() && at.is_some_and(|at| (from..=until).contains(&at))
+            })
+        });
+        batches.flat_map(records_of).filter_map(|record| {
+            let mut key = Decoder::new(record.key?);
+            key.i16("record type").ok().filter(|found| *found == K::RECORD_TYPE)?;
+            Some((K::decode(&mut key, 0).ok()?, record.value))
+        })
     }
 
-    /// Whether a leader may have lacked the sequence numbers of a producer that had written to it. Records with old timestamps are a
-    /// further cause, which the caller knows.
+    /// The excuse for a committed offset that the coordinator has lost, or deleted because of its age, in this period.
     #[must_use]
-    pub fn may_forget_producers(&self) -> bool {
-        self.cluster.may_pass(self.cluster.producer_id_expiration)
-            || self.has_lost_any()
-            || !self.deleted.is_empty()
-            || self.archive.logs.values().any(|log| log.topic == TOPIC && !log.removals.is_empty())
+    pub fn lost_offset(
+        &self,
+        (topic, partition): (&str, i32),
+        from: Duration,
+        until: Duration,
+    ) -> Option<Excuse> {
+        let mut records = self.coordinator_records::<OffsetCommitKey>(OFFSETS_TOPIC, from, until);
+        let has_expired = self.cluster.may_pass(self.cluster.offsets_retention)
+            && records
+                .any(|(key, value)| value.is_none() && (&*key.topic, key.partition) == (topic, partition));
+        has_expired.then_some(Excuse::OffsetExpired).or_else(|| self.lost_state(OFFSETS_TOPIC, from, until))
+    }
+
+    /// Whether the coordinator has deleted a group in this period. It also does that to convert the group to the other protocol.
+    #[must_use]
+    pub fn has_deleted_group(&self, from: Duration, until: Duration) -> bool {
+        let classic = self.coordinator_records::<GroupMetadataKey>(OFFSETS_TOPIC, from, until);
+        let modern = self.coordinator_records::<ConsumerGroupMetadataKey>(OFFSETS_TOPIC, from, until);
+        classic.map(|(_, value)| value).chain(modern.map(|(_, value)| value)).any(|value| value.is_none())
+    }
+
+    /// The excuse for a record whose producer a leader has forgotten while the record was on its way.
+    ///
+    /// Such a leader accepts any sequence number. It writes a retry a second time, or a later batch before the retry of an earlier one. A
+    /// record that was sent once and got its response can suffer neither.
+    #[must_use]
+    pub fn forgotten_producer(&self, sent: &Sent) -> Option<Excuse> {
+        let first = sent.attempts.first()?;
+        let ends = sent.attempts.iter().map(|attempt| attempt.response.map_or(Duration::MAX, |(at, _)| at));
+        let period = first.at..=ends.max().filter(|_| sent.attempts.len() > 1 || first.response.is_none())?;
+        let logs = self.archive.logs_of(TOPIC).filter(|((_, partition), _)| *partition == first.partition);
+        let mut forgotten =
+            logs.flat_map(|(_, log)| &log.forgotten_producers).filter(|one| period.contains(&one.at));
+        let is_own = |id| sent.attempts.iter().any(|attempt| attempt.producer_id == id);
+        forgotten.find(|one| is_own(one.producer_id)).map(|one| one.cause)
     }
 
     /// All values that a setting of the topic has had, also as a default.

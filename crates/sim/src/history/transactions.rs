@@ -10,6 +10,8 @@ use super::programs::InputId;
 pub struct TransactionAttempt {
     /// The index of its program in [`History::instances`](crate::history::History::instances).
     pub instance: usize,
+    /// When it began.
+    pub began_at: Duration,
     /// When the program first called `commit`, or decided for a commit in two phases.
     pub commit_called_at: Option<Duration>,
     /// The result that the client has reported.
@@ -38,6 +40,8 @@ pub struct OutputRecord {
     pub attempt: usize,
     /// The input whose result it is.
     pub input: Option<InputId>,
+    /// The hash of its content.
+    pub digest: u64,
     /// What the client has reported.
     pub outcome: SendOutcome,
 }
@@ -55,10 +59,8 @@ impl OutputRecord {
 pub struct CommittedRead {
     /// When it was returned.
     pub at: Duration,
-    /// Its offset.
-    pub offset: i64,
-    /// Its index in [`TransactionHistory::records`].
-    pub record: Option<usize>,
+    /// Its offset and its content.
+    pub id: InputId,
 }
 
 /// What a consumer with read_committed has read of a partition between two seeks.
@@ -89,12 +91,10 @@ pub struct TransactionRules {
     pub has_v2: bool,
     /// Whether brokers offer only older versions of some APIs until the faults are healed.
     pub has_old_brokers: bool,
-    /// Whether the coordinator may forget an idle transactional.id.
-    pub may_expire_ids: bool,
+    /// Whether their InitProducerId may be too old to raise an epoch (KIP-360).
+    pub has_old_init: bool,
     /// Whether leaders may append a transactional batch without asking the coordinator.
     pub lacks_verification: bool,
-    /// Whether a producer's milena.replication.timeout.ms is too short for healthy followers.
-    pub may_never_commit: bool,
 }
 
 /// The transactions of a run.

@@ -35,11 +35,19 @@ impl ProgramPlan {
 
     /// Whether a setting may keep the program from all progress.
     pub(crate) fn is_extreme(&self) -> bool {
-        clients::is_extreme(&self.producer) || clients::is_extreme(&self.consumer)
+        clients::is_extreme(&self.producer) || clients::is_extreme(&self.consumer) || self.hurries_followers()
+    }
+
+    /// Whether milena.replication.timeout.ms is too short for healthy followers.
+    fn hurries_followers(&self) -> bool {
+        (1..100).contains(&self.producer.number("milena.replication.timeout.ms").unwrap_or(0))
     }
 
     /// Returns the common settings of an extreme client to their defaults, as its operator would.
     pub(crate) fn remove_extremes(&mut self) {
+        if self.hurries_followers() {
+            self.producer.remove("milena.replication.timeout.ms");
+        }
         for drawn in
             [&mut self.producer, &mut self.consumer].into_iter().filter(|drawn| clients::is_extreme(drawn))
         {

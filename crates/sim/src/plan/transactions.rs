@@ -187,12 +187,8 @@ impl TransactionPlan {
             starts_at_beginning: reset == Some("earliest"),
             has_v2: self.broker.get("transaction.version").is_none(),
             has_old_brokers: swarm.choices().contains_key("versions"),
-            may_expire_ids: self.broker.get("transactional.id.expiration.ms").is_some(),
+            has_old_init: swarm.choices().contains_key("versions/InitProducerId"),
             lacks_verification: self.broker.get("transaction.partition.verification.enable") == Some("false"),
-            may_never_commit: self.processors.iter().chain(&self.writers).any(|program| {
-                let timeout = program.producer.number("milena.replication.timeout.ms").unwrap_or(0);
-                timeout > 0 && Duration::from_millis(timeout.unsigned_abs()) < SHORTEST_REPLICATION
-            }),
         }
     }
 
@@ -207,9 +203,6 @@ impl TransactionPlan {
         of_group.max().unwrap_or_default() + of_clients.max().unwrap_or_default()
     }
 }
-
-/// Healthy followers may need this long.
-const SHORTEST_REPLICATION: Duration = Duration::from_millis(100);
 
 fn draw_producer(swarm: &Swarm, program: &str) -> Drawn {
     let name = format!("{program}-producer");

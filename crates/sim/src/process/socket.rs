@@ -180,6 +180,7 @@ impl Socket for ClientSocket {
 impl Drop for ClientSocket {
     fn drop(&mut self) {
         self.buffers.lock().close();
+        self.sockets.witness.lock().disconnect();
     }
 }
 

@@ -67,6 +67,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         largest_batch_size: if config.idempotence { config.batch_max_bytes } else { config.batch_size },
         max_request_size: config.max_request_size,
         buffer_memory: config.buffer_memory,
+        delivery_timeout: config.delivery_timeout,
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
         failover_time: plan.failover_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)),
@@ -74,18 +75,10 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
 }
 
 fn world(sim: &Sim) -> ProducerWorld {
-    let of_brokers = |name| sim.plan.cluster.broker_settings.number(name);
-    let request_limit = of_brokers("socket.request.max.bytes").and_then(|limit| usize::try_from(limit).ok());
     ProducerWorld {
         brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
         is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),
-        request_limit: request_limit
-            .into_iter()
-            .chain(sim.plan.proxy_size_limit())
-            .min()
-            .unwrap_or(usize::MAX),
-        closes_idle_connections: of_brokers("connections.max.idle.ms").is_some(),
-        expires_producers: of_brokers("producer.id.expiration.check.interval.ms").is_some(),
+        closes_idle_connections: sim.plan.cluster.broker_settings.number("connections.max.idle.ms").is_some(),
     }
 }

@@ -145,13 +145,15 @@ async fn end(
 ) -> Option<JoinHandle<()>> {
     let ledger = &session.ledger;
     note!(ledger.sim.trace, "c{} ends its producer: {ending:?}", ledger.id);
+    let (Ending::Close(grace) | Ending::DropClose(grace)) = ending else {
+        ledger.sim.visit("a producer was dropped without close");
+        return Some(collector);
+    };
+    let deadline = ledger.sim.now() + grace;
+    ledger.update_machine(|machine| machine.close_deadlines.insert(session.client, deadline));
     let (limit, patience) = match ending {
         Ending::Close(limit) => (limit, Duration::MAX),
-        Ending::DropClose(patience) => (close_timeout(&ledger.plan), patience),
-        Ending::Drop => {
-            ledger.sim.visit("a producer was dropped without close");
-            return Some(collector);
-        }
+        _ => (close_timeout(&ledger.plan), grace),
     };
     let from = ledger.sim.now();
     let Ok(result) = timeout(patience, producer.close(limit)).await else { return Some(collector) };

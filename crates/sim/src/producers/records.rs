@@ -5,7 +5,7 @@ use milena::record::Header;
 
 use super::ledger::Ledger;
 use crate::chance::Chance;
-use crate::history::{Content, RecordId, Sent};
+use crate::history::{Content, RecordId, Sent, content_hash};
 use crate::memory::Charged;
 use crate::plan::{Placement, TOPIC};
 use crate::sim::client_clock_ms;
@@ -43,7 +43,12 @@ impl Draft {
             at: ledger.sim.now(),
             partition,
             is_placed: partition.is_some() || (key.is_some() && ledger.plan.hashes_keys()),
-            content: Content::of(key, value, raw_headers, timestamp),
+            content: Content {
+                size: [key, value].into_iter().flatten().map(<[u8]>::len).sum(),
+                has_key: key.is_some(),
+                timestamp,
+                digest: content_hash(key, value, raw_headers),
+            },
             ..Sent::default()
         };
         ledger.update_record(self.id, |known| *known = sent);

@@ -22,7 +22,7 @@ pub(super) type Handover = (Vec<RecordId>, Deliveries, Duration);
 pub(super) struct Session {
     pub(super) ledger: Ledger,
     /// How many producers the machine had built before this one.
-    client: u32,
+    pub(super) client: u32,
     is_over: AtomicBool,
     on_end: Notify,
     /// The number of queued records.

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use milena_broker::simulation::ReplicaView;
 use milena_protocol::Uuid;
-use milena_protocol::records::{RecordBatch, RecordBatches};
+use milena_protocol::records::{BatchHeader, RecordBatch, RecordBatches};
 use milena_storage::LogReader;
 
-use super::Sim;
-use crate::history::{ArchivedLog, History, Leader, Loss, Removal, ThinCommit, Watermark};
+use super::{Sim, client_clock_ms};
+use crate::history::{
+    ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, ThinCommit, Watermark,
+};
 use crate::note;
 use crate::plan::TOPIC;
 
@@ -90,6 +92,51 @@ impl Observer {
     }
 }
 
+/// Handles a leader's report that it cannot check the sequence numbers of a batch.
+///
+/// The report becomes an excuse only if the producer has written here before, and the leader had the right to forget that. A leader that
+/// forgets a producer without a cause has a bug, and the duplicates that follow must fail the seed.
+pub(super) fn note_forgotten_producer(
+    sim: &Sim,
+    view: &ReplicaView,
+    batch: &BatchHeader,
+    knows_producer: bool,
+) {
+    let history = &mut *sim.history();
+    let ReplicaView { ref topic, topic_id, partition, leader, log_end_offset: offset, .. } = *view;
+    let (at, producer_id) = (sim.now(), batch.producer_id);
+    let is_own = |header: &&BatchHeader| header.producer_id == producer_id;
+    let own: Vec<_> =
+        history.archive.batches(topic_id, partition).map(RecordBatch::header).filter(is_own).collect();
+    let is_original = |header: &&BatchHeader| {
+        (header.producer_epoch, header.base_sequence) == (batch.producer_epoch, batch.base_sequence)
+    };
+    // The batch that the leader has forgotten, and the producer's later ones.
+    let first = if knows_producer { own.iter().position(is_original) } else { own.len().checked_sub(1) };
+    let forgotten = first.map_or(&[][..], |first| &own[first..]);
+    let now_ms = client_clock_ms(at + history.cluster.clock_skew_max);
+    let expiration_ms =
+        history.cluster.producer_id_expiration.map_or(i64::MAX, |time| time.as_millis() as i64);
+    let is_removed =
+        |header: &&BatchHeader| history.may_be_removed(topic_id, partition, header.last_offset(), at);
+    let cause = if forgotten.iter().any(|header| now_ms - header.max_timestamp >= expiration_ms) {
+        Excuse::ProducerExpired
+    } else if forgotten.first().is_some_and(is_removed) {
+        Excuse::ProducerBatchesRemoved
+    } else if history.archive.lost(topic_id, partition).any(|lost| is_own(&lost.header()))
+        || (batch.base_sequence > 0 && history.cluster.damaged_brokers.contains(&leader))
+    {
+        Excuse::LostRecords
+    } else if batch.base_sequence > 0 && history.archive.topic_ids(topic).next() != Some(topic_id) {
+        Excuse::TopicRecreated
+    } else {
+        return;
+    };
+    note!(sim.trace, "b{leader} has forgotten producer {producer_id} in {topic}-{partition}: {cause:?}");
+    let log = history.archive.log_mut(topic, topic_id, partition);
+    log.forgotten_producers.push(ForgottenProducer { at, producer_id, offset, cause });
+}
+
 impl Change<'_> {
     fn note_leader(&self, before: Option<&ReplicaView>, start_count: u32, history: &mut History) {
         let ReplicaView { ref topic, topic_id, partition, leads, leader_epoch, high_watermark, .. } =
@@ -140,6 +187,7 @@ impl Change<'_> {
         let high_watermark = self.view.high_watermark;
         if self.view.leader_epoch < archived.leader_epoch {
             let from = before.map_or(high_watermark, |before| before.high_watermark);
+            archived.late_commit_times.extend((from < high_watermark).then_some(self.sim.now()));
             return archived.late_commits.extend(self.read(from, high_watermark));
         }
         // Another broker may have led in between, without this one noticing.

@@ -11,12 +11,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::chance::Chance;
 use crate::faults::{Fault, blocked};
 use crate::groups::coordinator_faults::{next_coordinator, next_request, random_failure};
+use crate::history::TRANSACTIONS_TOPIC;
 use crate::network::MachineId;
 use crate::note;
 use crate::plan::{ms, secs};
 use crate::sim::Sim;
 
-const STATE_TOPIC: &str = "__transaction_state";
 /// The states in the coordinator's log, by their number.
 const STATES: [&str; 6] =
     ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
@@ -53,7 +53,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         if is_coordinator
             && chance.one_in(6)
             && let Ok(broker) =
-                timeout_at(Instant::now() + secs(2), next_coordinator(sim, STATE_TOPIC, broker)).await
+                timeout_at(Instant::now() + secs(2), next_coordinator(sim, TRANSACTIONS_TOPIC, broker)).await
         {
             sim.visit("transactions: the coordinator failed while loading");
             under_way.spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
@@ -78,12 +78,14 @@ async fn lose_responses(sim: &Sim, api: ApiKey, broker: i32) {
 /// Notes the states of the transactions when a broker fails. Returns whether it is their coordinator.
 fn note_states(sim: &Sim, broker: i32) -> bool {
     let state = sim.registry.cluster_state();
-    let Some(coordinator) = state.topics.get(STATE_TOPIC).and_then(|topic| Some(topic.partition(0)?.leader))
+    let Some(coordinator) =
+        state.topics.get(TRANSACTIONS_TOPIC).and_then(|topic| Some(topic.partition(0)?.leader))
     else {
         return false;
     };
-    let log =
-        sim.host(coordinator).and_then(|host| host.with_broker(|broker| broker.batches(STATE_TOPIC, 0)));
+    let log = sim
+        .host(coordinator)
+        .and_then(|host| host.with_broker(|broker| broker.batches(TRANSACTIONS_TOPIC, 0)));
     let batches = log.into_iter().flatten().flat_map(RecordBatches::new).flatten();
     let records = batches.flat_map(|batch| batch.records(usize::MAX)).flatten().flatten();
     let states: BTreeMap<_, _> = records

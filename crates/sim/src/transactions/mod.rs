@@ -94,7 +94,7 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
 
 /// Whether the programs have done all their work.
 pub(crate) fn has_ended(sim: &Sim) -> bool {
-    exactly_once::unfinished(&sim.history()).is_empty()
+    exactly_once::is_finished(&sim.history())
 }
 
 /// Waits until the programs have done all their work. Returns false when they should have done it.

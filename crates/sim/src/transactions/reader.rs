@@ -7,7 +7,7 @@ use milena::consumer::StartAt;
 use milena::{Consumer, ConsumerRecords, Result, TopicPartition};
 use tokio::time::Instant;
 
-use crate::history::{CommittedRead, OutputRecord, ReadPass};
+use crate::history::{CommittedRead, InputId, ReadPass};
 use crate::plan::{LEDGER, OUTPUT, OWN_PARTITIONS, ms};
 use crate::sim::Phase;
 use crate::supervisor::Program;
@@ -63,13 +63,7 @@ fn begin_pass(program: &Program, (topic, partition): (&'static str, i32), from: 
 
 fn note_records(program: &Program, pass: usize, records: &ConsumerRecords) -> Result<()> {
     let at = program.sim.now();
-    let reads = records.iter().map(|record| {
-        record.map(|read| CommittedRead {
-            at,
-            offset: read.offset,
-            record: OutputRecord::index_in(read.value.as_deref()),
-        })
-    });
+    let reads = records.iter().map(|record| record.map(|read| CommittedRead { at, id: InputId::of(&read) }));
     let reads = reads.collect::<Result<Vec<_>>>()?;
     let ConsumerRecords { topic, partition, next_offset, .. } = records;
     program.note(format_args!(

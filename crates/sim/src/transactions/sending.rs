@@ -6,7 +6,7 @@ use milena::consumer::GroupControl;
 use milena::producer::{TransactBatch, Transaction};
 use milena::{Delivery, Record, Result};
 
-use crate::history::{InputId, OutputRecord, SendOutcome, TransactionAttempt};
+use crate::history::{InputId, OutputRecord, SendOutcome, TransactionAttempt, content_hash};
 use crate::plan::{OWN_BATCH_BYTES_MAX, TransactionPlan, ms};
 use crate::process;
 use crate::supervisor::Program;
@@ -28,7 +28,11 @@ pub(super) struct Attempt<'a> {
 impl<'a> Attempt<'a> {
     pub(super) fn begin(program: &'a Arc<Program>) -> Self {
         let attempts = &mut program.sim.history().transactions.attempts;
-        attempts.push(TransactionAttempt { instance: program.instance, ..TransactionAttempt::default() });
+        attempts.push(TransactionAttempt {
+            instance: program.instance,
+            began_at: program.sim.now(),
+            ..TransactionAttempt::default()
+        });
         program.note(format_args!("begins transaction {}", attempts.len() - 1));
         Self { program, index: attempts.len() - 1 }
     }
@@ -68,12 +72,11 @@ impl<'a> Attempt<'a> {
     pub(super) async fn send(self, sink: Sink<'_>, topic: &str, input: Option<InputId>) -> Result<()> {
         let program = self.program;
         loop {
-            let index = {
-                let records = &mut program.sim.history().transactions.records;
-                records.push(OutputRecord { attempt: self.index, input, outcome: SendOutcome::Dropped });
-                records.len() - 1
-            };
+            let index = program.sim.history().transactions.records.len();
             let (key, value) = self.content(index);
+            let digest = content_hash(key.as_deref().map(str::as_bytes), Some(value.as_bytes()), []);
+            let output = OutputRecord { attempt: self.index, input, digest, outcome: SendOutcome::Dropped };
+            program.sim.history().transactions.records.push(output);
             let mut record = Record::to(topic).maybe_key(key.as_ref()).value(&value);
             if program.does("records-fail", 60) {
                 record.partition = Some(99);

@@ -68,8 +68,7 @@ impl AskedShareFetch {
                         else {
                             continue;
                         };
-                        let id =
-                            InputId::new(partition, read.offset, read.key.as_deref(), read.value.as_deref());
+                        let id = InputId::of_logged(partition, &read);
                         history.locked.insert((self.client, topic.topic_id, partition, read.offset), id);
                         let record = history.records.entry(id).or_default();
                         record.delivery_count = record.delivery_count.max(range.delivery_count);

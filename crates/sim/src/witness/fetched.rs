@@ -14,7 +14,7 @@ use milena_protocol::{ErrorCode, Uuid};
 
 use super::MAX_INFLATED;
 use super::grouped::GroupWitness;
-use crate::history::{Partition, Refused, Step, Watermark, fingerprint};
+use crate::history::{Partition, Refused, Step, Watermark, record_hash};
 use crate::plan::TOPIC;
 
 /// The topic id, or the name in an old version, and the partition.
@@ -188,10 +188,10 @@ impl AskedFetch {
             {
                 pass(witness, record.offset, 1, true);
                 size += record.value.as_ref().map_or(0, Bytes::len);
-                let content = fingerprint(record.timestamp, record.key.as_deref(), record.value.as_deref());
+                let content = record_hash(&record.key, &record.value, record.headers.iter());
                 witness.history.consumers.consumers[consumer.0]
                     .served
-                    .insert((partition, record.offset, content), topic_id);
+                    .insert((partition, record.offset, record.timestamp, content), topic_id);
             }
             pass(witness, header.next_offset(), 0, true);
             let largest = &mut witness.history.consumers.consumers[consumer.0].largest_batch;

@@ -1,6 +1,7 @@
 //! The commits of a member, the assignments that it receives, and the offsets that a consumer looks up.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::{
@@ -116,6 +117,7 @@ impl GroupWitness<'_> {
     pub(super) fn note_response(
         mut self,
         asked: PendingGroupRequest,
+        asked_at: Duration,
         version: i16,
         frame: &Bytes,
     ) -> Option<()> {
@@ -139,7 +141,7 @@ impl GroupWitness<'_> {
                 for topic in
                     ConsumerProtocolAssignment::decode(&mut decoder, version).ok()?.assigned_partitions
                 {
-                    self.note_assignment(generation, &topic.topic, &topic.partitions);
+                    self.note_assignment(asked_at, generation, &topic.topic, &topic.partitions);
                 }
             }
             PendingGroupRequest::Heartbeat(sent) => {
@@ -154,6 +156,7 @@ impl GroupWitness<'_> {
                 self.push(NO_PARTITION, Step::Alive(sent));
                 for topic in response.assignment?.topic_partitions {
                     self.note_assignment(
+                        asked_at,
                         response.member_epoch,
                         &topic.topic_id.to_string(),
                         &topic.partitions,
@@ -184,10 +187,12 @@ impl GroupWitness<'_> {
         Some(())
     }
 
-    fn note_assignment(&mut self, generation: i32, topic: &str, partitions: &[i32]) {
-        let assigned =
-            partitions.iter().map(|partition| (generation, topic.to_owned(), *partition, self.client));
-        self.history.group.assigned.extend(assigned);
+    fn note_assignment(&mut self, asked_at: Duration, generation: i32, topic: &str, partitions: &[i32]) {
+        for partition in partitions {
+            let entry =
+                self.history.group.assigned.entry((generation, topic.to_owned(), *partition, self.client));
+            entry.or_insert((asked_at, asked_at)).1 = self.sim.now();
+        }
     }
 
     fn note_commit(&mut self, events: Range<EventId>, response: OffsetCommitResponse) {

@@ -37,8 +37,8 @@ pub(crate) struct Witness {
     client: u32,
     /// The broker of each connection.
     brokers: BTreeMap<ConnectionId, i32>,
-    /// Requests without a response, by connection and correlation id, with their versions.
-    asked: BTreeMap<(ConnectionId, i32), (i16, Asked)>,
+    /// Requests without a response, by connection and correlation id, with their versions and times.
+    asked: BTreeMap<(ConnectionId, i32), (i16, Duration, Asked)>,
     fetches: FetchWitness,
 }
 
@@ -61,6 +61,13 @@ impl Witness {
         self.brokers.insert(connection, broker);
     }
 
+    /// Notes that the client has closed a connection, also if the broker had closed it first.
+    pub(crate) fn disconnect(&self) {
+        if let Some(machine) = self.sim.history().producers.get_mut(&self.client) {
+            machine.disconnects.push(self.sim.now());
+        }
+    }
+
     /// Handles a frame that the client sends, with its length prefix. `closed_at` is when the broker's close has arrived.
     pub(crate) fn send(&mut self, connection: ConnectionId, frame: &Bytes, closed_at: Option<Duration>) {
         let mut decoder = Decoder::new(frame.slice(4..));
@@ -73,7 +80,8 @@ impl Witness {
                     let _no_fault_waits = self.sim.requests.send((ApiKey::Produce, self.broker(connection)));
                 }
                 let history = &mut self.sim.history();
-                let carried = produced::note_request(self.client, &request, frame.len() - 4, history);
+                let carried =
+                    produced::note_request(self.client, &request, frame.len() - 4, self.sim.now(), history);
                 if let Some(closed_at) = closed_at {
                     produced::check_closed_connection(&carried, closed_at, history);
                 }
@@ -115,24 +123,26 @@ impl Witness {
             None => None,
         };
         if let Some(asked) = asked {
-            self.asked.insert((connection, head.correlation_id), (version, asked));
+            self.asked.insert((connection, head.correlation_id), (version, self.sim.now(), asked));
         }
     }
 
     /// Handles a frame that the client has read, without its length prefix.
     pub(crate) fn receive(&mut self, connection: &ConnectionId, frame: &Bytes) {
         let Some(correlation_id) = frame.first_chunk().map(|id| i32::from_be_bytes(*id)) else { return };
-        let Some((version, asked)) = self.asked.remove(&(*connection, correlation_id)) else { return };
+        let Some((version, asked_at, asked)) = self.asked.remove(&(*connection, correlation_id)) else {
+            return;
+        };
         let mut history = self.sim.history();
         match asked {
             Asked::Coordinator(consumer, asked) => {
                 let witness =
                     GroupWitness { sim: &self.sim, client: self.client, consumer, history: &mut history };
-                witness.note_response(asked, version, frame);
+                witness.note_response(asked, asked_at, version, frame);
             }
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
-                    produced::note_response(&carried, &response, &mut history);
+                    produced::note_response(&carried, &response, self.sim.now(), &mut history);
                 }
             }
             Asked::ShareFetch(asked) => {

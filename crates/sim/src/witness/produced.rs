@@ -6,18 +6,17 @@ use std::time::Duration;
 
 use milena_protocol::messages::{ProduceRequest, ProduceResponse};
 use milena_protocol::records::{Record, RecordBatches};
-use milena_protocol::{ErrorCode, Uuid};
 
 use super::MAX_INFLATED;
-use crate::history::{Content, History, RecordId};
+use crate::history::{History, ProduceAttempt, RecordId};
 
 /// After a shorter pause, the client does not read its sockets first.
 const NOTICE_TIME: Duration = Duration::from_millis(200);
 
-/// The records of a partition in a request.
+/// The records of a partition in a request, each with the index of this attempt.
 pub(super) struct Carried {
     partition: i32,
-    records: Vec<RecordId>,
+    records: Vec<(RecordId, usize)>,
 }
 
 /// Handles a request of `size` bytes from the machine `client`.
@@ -25,6 +24,7 @@ pub(super) fn note_request(
     client: u32,
     request: &ProduceRequest,
     size: usize,
+    at: Duration,
     history: &mut History,
 ) -> Vec<Carried> {
     let mut carried = Vec::new();
@@ -39,7 +39,10 @@ pub(super) fn note_request(
             let mut records = Vec::new();
             for batch in RecordBatches::new(batches).flatten() {
                 let decoded = batch.records(MAX_INFLATED).into_iter().flatten().flatten();
-                records.extend(decoded.filter_map(|record| note_record(&record, topic.topic_id, history)));
+                let (topic_id, producer_id) = (topic.topic_id, batch.header().producer_id);
+                let attempt =
+                    ProduceAttempt { at, topic_id, partition: data.index, producer_id, response: None };
+                records.extend(decoded.filter_map(|record| note_attempt(&record, attempt, history)));
             }
             count += records.len();
             largest_batch = largest_batch.max(if records.len() > 1 { bytes } else { 0 });
@@ -55,35 +58,36 @@ pub(super) fn note_request(
 /// A process that was frozen must read its sockets before it sends new records (unhealthy_64).
 pub(super) fn check_closed_connection(carried: &[Carried], closed_at: Duration, history: &mut History) {
     let queued_at = |id| Some(history.sent.get(id)?.queued?.at);
-    let mut records = carried.iter().flat_map(|one| &one.records);
+    let mut records = carried.iter().flat_map(|one| &one.records).map(|(id, _)| id);
     if let Some(id) = records.find(|id| queued_at(id).is_some_and(|at| at > closed_at + NOTICE_TIME)) {
         history.broken.push(format!("sent on a closed connection: {id:?}, closed at {closed_at:?}"));
     }
 }
 
-/// Compares a record with what the program has sent. The producer copies records when it cuts, splits or moves batches.
-fn note_record(record: &Record, topic_id: Uuid, history: &mut History) -> Option<RecordId> {
-    let (key, value) = (record.key.as_deref(), record.value.as_deref());
-    let id = RecordId::of(key, value);
-    let headers = Vec::from_iter(record.headers.iter());
-    let headers = headers.iter().map(|header| (header.key.as_bytes(), header.value.as_deref()));
-    let expected = id.and_then(|id| history.sent.get(&id)).map(|sent| sent.content);
-    let timestamp = expected.and_then(|content| content.timestamp).map(|_| record.timestamp);
-    let found = Content::of(key, value, headers, timestamp);
-    if expected != Some(found) {
-        history.broken.push(format!("changed: record {id:?} was {expected:?}, but is sent as {found:?}"));
-    }
-    history.carried.extend(id.map(|id| (id, topic_id)));
-    id
+fn note_attempt(
+    record: &Record,
+    attempt: ProduceAttempt,
+    history: &mut History,
+) -> Option<(RecordId, usize)> {
+    let id = RecordId::of(record.key.as_deref(), record.value.as_deref())?;
+    let attempts = &mut history.sent.get_mut(&id)?.attempts;
+    attempts.push(attempt);
+    Some((id, attempts.len() - 1))
 }
 
-pub(super) fn note_response(carried: &[Carried], response: &ProduceResponse, history: &mut History) {
-    // The producers use one topic, which older versions identify by its name.
-    for topic in &response.responses {
-        for outcome in &topic.partition_responses {
-            if matches!(outcome.error_code, ErrorCode::NONE | ErrorCode::DUPLICATE_SEQUENCE_NUMBER) {
-                let is_meant = |one: &&Carried| one.partition == outcome.index;
-                history.answered.extend(carried.iter().filter(is_meant).flat_map(|one| &one.records));
+pub(super) fn note_response(
+    carried: &[Carried],
+    response: &ProduceResponse,
+    at: Duration,
+    history: &mut History,
+) {
+    // The producers use only one topic.
+    for outcome in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
+        for (id, index) in
+            carried.iter().filter(|one| one.partition == outcome.index).flat_map(|one| &one.records)
+        {
+            if let Some(sent) = history.sent.get_mut(id) {
+                sent.attempts[*index].response = Some((at, outcome.error_code));
             }
         }
     }

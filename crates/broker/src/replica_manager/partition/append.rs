@@ -161,6 +161,8 @@ impl Partition {
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         let records = records.map_err(|error| refusal(self.name(), &error))?;
+        #[cfg(feature = "simulation")]
+        self.report_unknown_sequence(&log, append);
         let info = match log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms) {
             Ok(info) => info,
             Err(error) if matches!(error.kind(), ErrorKind::InvalidRecord | ErrorKind::InvalidTimestamp) => {

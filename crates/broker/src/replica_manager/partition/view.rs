@@ -3,8 +3,14 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use milena_protocol::ErrorCode;
+#[cfg(feature = "simulation")]
+use milena_protocol::records::BatchHeader;
+#[cfg(feature = "simulation")]
+use milena_storage::Log;
 use milena_storage::LogView;
 
+#[cfg(feature = "simulation")]
+use super::LeaderAppend;
 use super::Partition;
 #[cfg(feature = "simulation")]
 use crate::replica_manager::replica::{ReplicationState, Role};
@@ -51,6 +57,22 @@ impl Partition {
     pub(super) fn report_to_world(&self, state: &ReplicationState) {
         if let Some((world, _)) = world::current().filter(|_| self.gone.get().is_none()) {
             world.observe_replica(state.node_id(), &self.replica_view_of(state), self.reader());
+        }
+    }
+
+    /// Tells the simulation, if one is running, when the log has no state by which it could recognise this batch as a duplicate.
+    pub(super) fn report_unknown_sequence(&self, log: &Log, append: &LeaderAppend) {
+        let Some((world, _)) = world::current() else { return };
+        let Ok(batch) = BatchHeader::parse(&append.records) else { return };
+        let producers = log.producer_state();
+        let entry = producers.last_entry(batch.producer_id);
+        let is_unknown = entry.is_none_or(|entry| {
+            entry.producer_epoch == batch.producer_epoch
+                && batch.base_sequence <= entry.last_sequence()
+                && producers.find_duplicate(&batch).is_none()
+        });
+        if is_unknown && batch.base_sequence >= 0 {
+            world.observe_unknown_sequence(&self.replica_view(), &batch, entry.is_some());
         }
     }
 

@@ -18,7 +18,7 @@ use milena_protocol::messages::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic,
     MetadataResponse, PartitionProduceData, ProduceRequest, TopicProduceData,
 };
-use milena_protocol::records::{BatchBuilder, RecordBatches, Seal};
+use milena_protocol::records::{BatchBuilder, BatchHeader, RecordBatches, Seal};
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, FrameReader, Message, Request, decode_response_header, encode_request,
 };
@@ -73,6 +73,8 @@ pub fn without_threads() -> Entered {
         }
 
         fn observe_replica(&self, _: i32, _: &ReplicaView, _: &milena_storage::LogReader) {}
+
+        fn observe_unknown_sequence(&self, _: &ReplicaView, _: &BatchHeader, _: bool) {}
 
         fn preempt(&self, _: i32) {}
     }

@@ -19,6 +19,7 @@ use tokio::time::sleep;
 use self::errors::{Codes, PassedWork};
 use self::versions::OlderVersions;
 use crate::chance::Chance;
+use crate::history::InjectedError;
 use crate::note;
 use crate::plan::Plan;
 use crate::sim::{Phase, Sim};
@@ -119,7 +120,7 @@ impl Proxy {
     }
 
     fn has_assignment(&self) -> bool {
-        self.sim.history().group.assigned.iter().any(|(.., client)| *client == self.client)
+        self.sim.history().group.assigned.keys().any(|(.., client)| *client == self.client)
     }
 
     fn delay(&self) -> Duration {
@@ -159,7 +160,14 @@ impl ProxyConnection {
     pub(super) async fn pass_request(&self, frame: Bytes) -> io::Result<Bytes> {
         let Proxy { sim, client, size_limit, .. } = &*self.proxy;
         let has_limit = self.proxy.is_active() || sim.plan.has_lasting_link(*client);
-        if has_limit && size_limit.is_some_and(|limit| frame.len() > limit) {
+        let is_too_large = has_limit && size_limit.is_some_and(|limit| frame.len() > limit);
+        let broker_limit = sim.plan.cluster.broker_settings.number("socket.request.max.bytes");
+        if (is_too_large || broker_limit.is_some_and(|limit| frame.len() as i64 - 4 > limit))
+            && let Some(machine) = sim.history().producers.get_mut(client)
+        {
+            machine.oversized_requests.push(sim.now());
+        }
+        if is_too_large {
             note!(
                 sim.trace,
                 "the proxy closes a connection of c{client} at a request of {} bytes",
@@ -189,7 +197,12 @@ impl ProxyConnection {
             let replace = |code| {
                 let response = error_response(frame.slice(4..), code)?;
                 describe(&code);
-                sim.history().injected_errors.push((*client, api, code));
+                sim.history().injected_errors.push(InjectedError {
+                    at: sim.now(),
+                    client: *client,
+                    api,
+                    code,
+                });
                 change(Change::Replace(response.to_bytes().slice(4..)));
                 Some(())
             };

@@ -65,6 +65,8 @@ impl World for Machine {
 
     fn observe_replica(&self, _: i32, _: &ReplicaView, _: &LogReader) {}
 
+    fn observe_unknown_sequence(&self, _: &ReplicaView, _: &milena_protocol::records::BatchHeader, _: bool) {}
+
     fn preempt(&self, _: i32) {}
 }
 

@@ -1,0 +1,172 @@
+//! Checks the failures of records, with two rules.
+//!
+//! 1. In any world, a queued record fails only for a reason that can be seen from outside of the client: on the clock, in the calls of
+//!    its program, or on the wire.
+//! 2. A record does not fail at all if the cluster has worked for long enough, unless the record itself or its program is the cause.
+
+use std::time::Duration;
+
+use milena::{ErrorCode, ErrorKind};
+
+use super::liveness::RECOVERY;
+use super::producers::{Conditions, LATENESS_MAX, on_the_wire};
+use super::verdict::{Check, Verdict};
+use crate::history::{Excuse, Failure, History, Outcome, ProducerHistory, Queued, Sent, TOPIC};
+
+/// The time in which a healthy cluster acknowledges the largest burst.
+const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
+
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
+    for (client, conditions) in &Conditions::of_all(history) {
+        let machine = conditions.machine;
+        for (id, sent) in history.sent.iter().filter(|(id, _)| id.producer == *client) {
+            let (mut excuse, mut kind) = (None, None);
+            if let Some((at, Outcome::Failed(failure))) = &sent.outcome {
+                let failed = FailedRecord { history, client: *client, machine, sent, failure, at: *at };
+                if let Some(queued) = sent.queued {
+                    let violation = (!failed.has_reason(queued))
+                        .then(|| format!("failed without a reason: {id:?}: {sent:?}"));
+                    verdict.judge(Check::FailureReasons, None, violation);
+                }
+                if !is_self_inflicted(conditions, sent, failure) {
+                    kind = failed.avoidable_kind(conditions);
+                    excuse = kind.and_then(|_| failed.excuse());
+                }
+            }
+            if machine.promises.recovery_time.is_some() {
+                verdict.judge(Check::Delivery, excuse, kind.map(|kind| format!("{kind}: {id:?}: {sent:?}")));
+            }
+        }
+    }
+}
+
+struct FailedRecord<'a> {
+    history: &'a History,
+    client: u32,
+    machine: &'a ProducerHistory,
+    sent: &'a Sent,
+    failure: &'a Failure,
+    /// When the program has seen the failure. That can be long after it happened.
+    at: Duration,
+}
+
+impl FailedRecord<'_> {
+    fn has_reason(&self, queued: Queued) -> bool {
+        let Self { history, machine, sent, failure, at, .. } = *self;
+        // An attempt is not seen on the wire if its connection ends before the request is written completely.
+        let disconnects =
+            machine.disconnects.iter().filter(|end| (queued.at..=at + LATENESS_MAX).contains(*end));
+        let has_no_retries = sent.attempts.len() + disconnects.count() > machine.promises.retries as usize;
+        // It may have come with another batch or with another API, and have failed the whole producer or the whole topic.
+        let mut permanent =
+            history.injected_into(self.client, Duration::ZERO, at).filter(|error| !error.code.is_retriable());
+        match (failure.kind, failure.code) {
+            (ErrorKind::Timeout, None) => self.has_reached_deadline(queued),
+            (ErrorKind::Closed, None) => {
+                machine.close_deadlines.get(&queued.client).is_some_and(|end| *end <= at)
+            }
+            (ErrorKind::Unreachable, None) => has_no_retries,
+            (ErrorKind::UnknownPartition, None) => self.has_lost_its_partition(),
+            (ErrorKind::Unsupported, None) => {
+                permanent.any(|error| error.code == ErrorCode::UNSUPPORTED_VERSION)
+            }
+            (_, None) => false,
+            (_, Some(code)) if code.is_retriable() => sent.has_response(code) && has_no_retries,
+            (_, Some(code)) if permanent.any(|error| error.code == code) => true,
+            // Otherwise the client has caused this error itself, with wrong sequence numbers.
+            (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
+                sent.has_response(code)
+                    && (history.forgotten_producer(sent).is_some()
+                        || history.has_lost(TOPIC, failure.partition, queued.at, at))
+            }
+            (_, Some(code)) => sent.has_response(code),
+        }
+    }
+
+    /// delivery.timeout.ms counts for a batch, from its first record on. That record has timed out too, after this one was queued.
+    fn has_reached_deadline(&self, queued: Queued) -> bool {
+        self.history.sent_by(self.client).any(|first| {
+            let may_share_batch = match &first.outcome {
+                Some((at, Outcome::Failed(failure))) => {
+                    *at >= queued.at
+                        && (failure.kind, failure.partition) == (ErrorKind::Timeout, self.failure.partition)
+                }
+                Some(_) => false,
+                None => true,
+            };
+            may_share_batch
+                && first
+                    .queued
+                    .is_some_and(|first| first.client == queued.client && first.order <= queued.order)
+                && first.at + self.machine.promises.delivery_timeout <= self.at + LATENESS_MAX
+        })
+    }
+
+    /// Whether the topic was created again without the record's partition.
+    fn has_lost_its_partition(&self) -> bool {
+        let archive = &self.history.archive;
+        let lacks = |partition| {
+            archive.topic_ids(TOPIC).skip(1).any(|id| !archive.logs.contains_key(&(id, partition)))
+        };
+        self.failure.partition.is_some_and(lacks)
+    }
+
+    /// The kind of the violation, if the cluster has worked for long enough to take the record.
+    fn avoidable_kind(&self, conditions: &Conditions<'_>) -> Option<&'static str> {
+        let Self { history, sent, failure, .. } = *self;
+        let ProducerHistory { promises, world, .. } = self.machine;
+        let is_timeout = failure.kind == ErrorKind::Timeout;
+        if conditions.is_undisturbed && (!is_timeout || promises.time_to_deliver >= HEALTHY_DELIVERY) {
+            return Some("failed without a fault");
+        }
+        let is_late = if is_timeout {
+            let expired_at = self.at.min(sent.queued?.at + promises.delivery_timeout);
+            expired_at > sent.at.max(history.healed_at) + RECOVERY + promises.recovery_time? && !world.is_slow
+        } else {
+            sent.at > history.healed_at + RECOVERY && promises.retries >= 100
+        };
+        is_late.then_some("failed though all was well")
+    }
+
+    fn excuse(&self) -> Option<Excuse> {
+        // A batch that is too large is sent again until it expires, and the batches behind it wait for it.
+        if self.machine.oversized_requests.iter().any(|at| (self.sent.at..=self.at).contains(at)) {
+            return Some(Excuse::RequestTooLarge);
+        }
+        self.has_lost_its_partition().then_some(Excuse::TopicRecreated)
+    }
+}
+
+/// Whether the record itself or the program is the reason of the failure.
+fn is_self_inflicted(conditions: &Conditions<'_>, sent: &Sent, failure: &Failure) -> bool {
+    let (promises, content) = (&conditions.machine.promises, &sent.content);
+    // The valid records of a refused batch fail too if they cannot be sent again.
+    let keeps_order = promises.is_idempotent || promises.max_in_flight == 1;
+    let is_batch_mate =
+        failure.is_retriable && (promises.retries < 100 || failure.maybe_written || !keeps_order);
+    match (failure.kind, failure.code) {
+        (ErrorKind::RecordTooLarge, None) => {
+            on_the_wire(content.size) > promises.max_request_size.min(promises.buffer_memory)
+        }
+        (ErrorKind::RecordTooLarge, Some(_)) => on_the_wire(content.size) > conditions.topic.batch_bytes,
+        (_, Some(ErrorCode::INVALID_RECORD)) if !conditions.topic.needs_keys => false,
+        // A batch has only one code, also if its records are invalid for different reasons.
+        (_, Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP)) => {
+            let lacks_key = conditions.topic.needs_keys && !content.has_key;
+            lacks_key || conditions.topic.refuses_current_time || content.timestamp.is_some() || is_batch_mate
+        }
+        (ErrorKind::UnknownPartition, _) => sent.partition.is_some(),
+        (ErrorKind::Closed, _) => {
+            sent.queued.is_none_or(|queued| queued.client + 1 < conditions.machine.clients)
+        }
+        // max.block.ms may be too short for anything.
+        (ErrorKind::WouldBlock | ErrorKind::BufferFull, _) => true,
+        (ErrorKind::Timeout | ErrorKind::Unreachable, _) => sent.queued.is_none(),
+        // It may be too short to ask for a topic that was missing before.
+        (ErrorKind::UnknownTopic, _) => {
+            sent.queued.is_none()
+                && sent.outcome.as_ref().is_some_and(|(at, _)| *at < sent.at + HEALTHY_DELIVERY)
+        }
+        _ => false,
+    }
+}
