@@ -109,8 +109,6 @@ pub struct Plan {
     pub defect: Option<Defect>,
     /// The duration of the faults.
     pub faults_for: Duration,
-    /// How long producers continue after that.
-    pub calm_for: Duration,
 }
 
 impl Plan {
@@ -152,10 +150,12 @@ impl Plan {
     }
 
     fn with_consumers(swarm: Swarm, workload: Workload) -> Self {
-        let broker_count: i16 = swarm.pick("brokers", &[3, 3, 3, 3, 3, 1, 1, 2, 4, 5]);
+        let is_large = swarm.is_large_world();
+        let counts: &[i16] = if is_large { &[3, 3, 3, 3, 1, 2, 4, 4, 5, 5] } else { &[3, 3, 3, 3, 1, 2, 2] };
+        let broker_count = swarm.pick("brokers", counts);
         let brokers = i32::from(broker_count);
         let has_faults = swarm.has("faults", 85);
-        let partitions = swarm.pick("partitions", &[1, 2, 3]);
+        let partitions = swarm.pick("partitions", if is_large { &[1, 2, 3, 3] } else { &[1, 1, 2, 2, 3] });
         let fsync = match swarm
             .pick("fsync", &["every-batch", "every-batch", "every-batch", "never", "never", "interval"])
         {
@@ -183,8 +183,7 @@ impl Plan {
             transactions: None,
             share: None,
             defect: None,
-            faults_for: secs(swarm.chance("faults-for").range(4, 20)),
-            calm_for: secs(15),
+            faults_for: secs(swarm.chance("faults-for").range(4, if is_large { 20 } else { 8 })),
             swarm,
         }
     }
@@ -237,9 +236,11 @@ impl Plan {
 
     /// Makes room for the rebalances of a group.
     fn add_group(&mut self) {
-        self.partitions = self.swarm.pick("group-partitions", &[2, 3, 5]);
+        self.partitions = self
+            .swarm
+            .pick("group-partitions", if self.swarm.is_large_world() { &[2, 3, 5, 5] } else { &[2, 3] });
         self.partitions_max = self.partitions;
-        self.faults_for += secs(10);
+        self.faults_for += secs(if self.swarm.is_large_world() { 10 } else { 6 });
     }
 
     /// Replaces the consumers with processors, writers and a reader with read_committed.
@@ -261,9 +262,8 @@ impl Plan {
         self.producers.truncate(1);
         self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
-        let longest = if self.swarm.has("long-run", 25) { 30 } else { 9 };
+        let longest = if self.swarm.is_large_world() { 30 } else { 9 };
         self.faults_for = secs(self.swarm.chance("faults-for").range(longest / 2, longest));
-        self.calm_for = secs(2);
     }
 }
 

@@ -13,6 +13,7 @@ use milena_storage::fs::MemoryFileSystem;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::checkers::liveness::RECOVERY;
 use crate::checkers::{Tally, Verdict};
 use crate::defect::Defect;
 use crate::history::{Held, History, StoredLog};
@@ -156,7 +157,12 @@ impl Run {
         schedule::inject(&sim, until).await;
         sim.history().healed_at = sim.now();
         sim.enter_phase(Phase::Healed);
-        sleep(sim.plan.calm_for).await;
+        // The clients work for a moment in a cluster that has recovered. Then each of them has to show that it has recovered too.
+        let recovered_by = Instant::now() + RECOVERY;
+        while !has_leaders(&sim) && Instant::now() < recovered_by {
+            sleep(Duration::from_millis(100)).await;
+        }
+        sleep(Duration::from_secs(1)).await;
         sim.enter_phase(Phase::Draining);
         let end_timeout =
             sim.plan.producers.iter().map(producer_machine::end_timeout).max().unwrap_or_default();
@@ -226,6 +232,13 @@ async fn tell_of_changes(sim: Arc<Sim>) {
             host.notify();
         }
     }
+}
+
+/// Whether each partition has a leader, and all its replicas are in sync.
+fn has_leaders(sim: &Sim) -> bool {
+    let state = sim.registry.cluster_state();
+    let mut partitions = state.topics.values().flat_map(|topic| &topic.partitions);
+    partitions.all(|partition| partition.leader >= 0 && partition.isr.len() == partition.replicas.len())
 }
 
 /// Whether all replicas are in sync and equal, and all consumers have read all records.

@@ -62,7 +62,7 @@ const THEMES: [(&str, &[&str]); 8] = [
             "late-requests",
             "frozen-consumers",
             "cut-off-consumers",
-            "long-run",
+            "large-world",
         ],
     ),
     ("disks", &["retention", "compaction", "empty-disk", "damaged-disk", "outage", "delete-records"]),
@@ -155,6 +155,12 @@ impl Swarm {
     #[must_use]
     pub fn is_failover_world(&self) -> bool {
         self.is_failover_world
+    }
+
+    /// Whether the run is long, with more brokers, clients and partitions. Most defects also show in small worlds, which cost much less.
+    #[must_use]
+    pub fn is_large_world(&self) -> bool {
+        self.has("large-world", 20)
     }
 
     /// Whether a choice is on, if that does not depend on the seed.
@@ -400,7 +406,7 @@ mod tests {
     #[test]
     fn range_has_its_ends_and_all_magnitudes() {
         let draw = |seed| {
-            Swarm::new(seed, Forced::default()).settings("producer", TABLE).number("linger.ms").unwrap()
+            Swarm::new(seed, Forced::default()).settings("producer-0", TABLE).number("linger.ms").unwrap()
         };
         let values: Vec<i64> = (0..300).map(draw).collect();
         for range in [0..1, 1..10, 10..100, 100..1_000, 1_000..5_000, 5_000..5_001] {

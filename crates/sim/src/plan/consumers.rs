@@ -182,7 +182,9 @@ impl ConsumersPlan {
             has_backlog,
             ..Self::default()
         };
-        let count = if is_group { swarm.pick("members", &[1, 2, 2, 2, 3, 3, 3, 4, 5]) } else { 1 };
+        let counts: &[u32] =
+            if swarm.is_large_world() { &[1, 2, 3, 3, 4, 4, 5] } else { &[1, 2, 2, 2, 3, 3] };
+        let count = if is_group { swarm.pick("members", counts) } else { 1 };
         for index in 0..count {
             let mut machine = plan.draw_machine(swarm, index);
             let settings = &mut machine.settings;

@@ -162,7 +162,9 @@ impl ProducerPlan {
         if !has_fast_readers {
             (first.pause, first.habits.flood) = (Duration::from_secs(1), first.habits.flood.min(30));
         }
-        let second = (has_fast_readers && swarm.has("second-producer", 50)).then(|| Self::random(1, swarm));
+        let second = (has_fast_readers
+            && swarm.has("second-producer", if swarm.is_large_world() { 70 } else { 15 }))
+        .then(|| Self::random(1, swarm));
         [first].into_iter().chain(second).collect()
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena::Producer;
+use milena::{ErrorCode, Producer};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -43,6 +43,7 @@ pub(super) async fn run(ledger: Ledger) {
     let Ledger { sim, plan, .. } = &ledger;
     let mut background = Vec::new();
     let mut proof_deadline = None;
+    let first_client = ledger.update_machine(|machine| machine.clients);
     loop {
         let client = ledger.update_machine(|machine| machine.clients);
         let mut chance = sim.plan.swarm.chance(&format!("{}/client-{client}", plan.name));
@@ -77,9 +78,10 @@ pub(super) async fn run(ledger: Ledger) {
         }
         sleep(chance.time(ms(1), ms(300))).await;
     }
-    if !background.is_empty() && has_unknown_results(&ledger) {
-        // A dropped producer may still be delivering them.
-        sleep(close_timeout(plan)).await;
+    // A dropped producer may still be delivering its records.
+    let expired_at = sim.now() + close_timeout(plan);
+    while !background.is_empty() && has_unanswered_records(&ledger, first_client) && sim.now() < expired_at {
+        sleep(ms(500)).await;
     }
     for collector in background {
         let _panic_is_reported = collector.await;
@@ -89,8 +91,12 @@ pub(super) async fn run(ledger: Ledger) {
     ledger.update_machine(|machine| machine.memory.at_end = held_bytes());
 }
 
-fn has_unknown_results(Ledger { sim, id, .. }: &Ledger) -> bool {
-    sim.history().sent_by(*id).any(|sent| sent.queued.is_some() && sent.outcome.is_none())
+/// Whether a record of this process has neither a known result nor an acknowledgement on the wire.
+fn has_unanswered_records(Ledger { sim, id, .. }: &Ledger, first_client: u32) -> bool {
+    let history = sim.history();
+    let mut queued =
+        history.sent_by(*id).filter(|sent| sent.queued.is_some_and(|queued| queued.client >= first_client));
+    queued.any(|sent| sent.outcome.is_none() && !sent.has_response(ErrorCode::NONE))
 }
 
 /// Waits until the input ends, the producer fails, or the program wants a new one.

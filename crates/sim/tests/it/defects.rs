@@ -10,6 +10,8 @@ const SEEDS: u64 = 50;
 
 // The worlds have only these choices, because a random one costs several times more.
 const FAILOVERS: &[&str] = &["workload=consumers", "faults", "fault/kill", "fault/zombie", "fault/island"];
+/// Only a consumer that is behind can skip a record, and only if that record is the last one of its batch.
+const SEEKS: &[&str] = &["workload=consumers", "habits", "seeks", "producer-0/batch.size=0"];
 const GROUP: &[&str] = &["workload=group", "members=3", "faults", "habits"];
 const TRANSACTIONS: &[&str] =
     &["workload=transactions", "processors=2", "writers=1", "faults", "program-crashes"];
@@ -35,7 +37,7 @@ fn acknowledgement_before_replication_is_found() {
 
 #[test]
 fn fetch_that_skips_a_record_is_found() {
-    finds(FAILOVERS, Defect::SkippedRecord, &["skipped"]);
+    finds(SEEKS, Defect::SkippedRecord, &["skipped"]);
 }
 
 #[test]

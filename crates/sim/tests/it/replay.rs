@@ -14,7 +14,7 @@ const WORKLOADS: [&str; 4] =
 
 /// The costly parts of a world. The tests here leave them to the runs of many seeds.
 const LEFT_OUT: [&str; 8] =
-    ["producer-*", "second-producer", "broker/*", "topic*", "fault/*", "link/*", "wire/*", "long-run"];
+    ["producer-*", "second-producer", "broker/*", "topic*", "fault/*", "link/*", "wire/*", "large-world"];
 
 /// Runs a seed with these choices, and checks that it finds no error.
 #[track_caller]
