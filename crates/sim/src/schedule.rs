@@ -1,13 +1,13 @@
 //! Injects the faults of a run, and heals them.
 //!
-//! Each [`FaultKind`] has its own task and its own random numbers. So its faults come at the same times, whatever the clients do, and
-//! whichever other kinds are on.
+//! Each [`FaultKind`] has its own task and its own random numbers. So its faults come at the same times, whichever other kinds are on.
+//! Only two kinds depend on what the clients and brokers do, because they wait for a [`Trigger`].
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::chance::Chance;
 use crate::faults::{self, Damage, Fault, Stop};
@@ -16,7 +16,7 @@ use crate::network::MachineId;
 use crate::operator::{replicas, settings, topics};
 use crate::plan::cluster::{CONNECTION_LIMITS, REPLICATION_THROTTLES};
 use crate::plan::{FaultKind, TOPIC, Workload, ms, secs};
-use crate::sim::{Sim, Staleness};
+use crate::sim::{Sim, Staleness, Trigger};
 use crate::swarm::{Drawn, spread};
 use crate::transactions::broker_faults;
 
@@ -45,7 +45,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
     };
     let may_mislead = choices.contains_key("wire/swapped") || choices.contains_key("wire/moved");
     // After UNSUPPORTED_VERSION or a reset in the handshake, a broker looks too old for the check.
-    let looks_old = ["wire/any-errors", "wire/lost-responses", "fault/broken-connections"];
+    let looks_old = ["wire/any-errors", "wire/lost-responses", "fault/broken-connections", "fault/at-events"];
     if may_mislead
         && (choices.iter().any(is_unchecked) || looks_old.iter().any(|name| choices.contains_key(*name)))
     {
@@ -109,6 +109,7 @@ impl Schedule {
                 return broker_faults::inject(&sim, self.chance, until).await;
             }
             FaultKind::AtRequests => return coordinator_faults::inject(&sim, self.chance, until).await,
+            FaultKind::AtEvents => return self.follow_events().await,
             FaultKind::Flapping | FaultKind::BrokenConnections => {
                 self.chance.pick(&[ms(500), secs(3), secs(3)])
             }
@@ -134,6 +135,36 @@ impl Schedule {
             next_at = Instant::now().max(next_at + if are_concurrent { Duration::ZERO } else { lasts });
         }
         while under_way.join_next().await.is_some() {}
+    }
+
+    /// Lets a broker fail right after an event, or only breaks its clients' connections, so that they miss its response.
+    async fn follow_events(mut self) {
+        let (sim, until) = (Arc::clone(&self.sim), self.until);
+        while Instant::now() < until {
+            let trigger =
+                self.chance.pick(&[Trigger::Append, Trigger::Commit, Trigger::Election, Trigger::Seek]);
+            let Ok((_, broker)) =
+                timeout_at(until.min(Instant::now() + secs(2)), sim.next_trigger(&[trigger])).await
+            else {
+                continue;
+            };
+            sim.visit(&format!("cluster: a fault followed {trigger:?}"));
+            let mut chance = self.chance.fork();
+            if chance.one_in(2) {
+                sleep(chance.time(ms(0), sim.plan.latency.1 * 2)).await;
+            }
+            if chance.one_in(3) {
+                sim.client_machines()
+                    .into_iter()
+                    .for_each(|client| sim.network.break_all(client, MachineId::Broker(broker)));
+            } else {
+                let lasts = self.duration(&mut chance).min(until.saturating_duration_since(Instant::now()));
+                coordinator_faults::random_failure(broker, &mut chance).inject(Arc::clone(&sim), lasts).await;
+            }
+            // Without a pause, the fault can follow the election that this one has caused.
+            let longest = chance.pick(&[ms(1), secs(2)]);
+            sleep_until(until.min(Instant::now() + chance.time(ms(1), longest))).await;
+        }
     }
 
     /// Lets one host die, and keeps it dead until the faults end. `checkers::failover` judges how soon the clients work again.

@@ -45,6 +45,21 @@ pub enum Phase {
     Over,
 }
 
+/// An event that a fault can wait for. A random time would rarely hit the few milliseconds after it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trigger {
+    /// A client has sent this request. Fetch is not reported, and Produce only in a transaction.
+    Request(ApiKey),
+    /// A leader has appended a batch.
+    Append,
+    /// A leader has advanced its high watermark, and is about to acknowledge records.
+    Commit,
+    /// A broker has become a leader.
+    Election,
+    /// A program has called `seek` for one of the broker's partitions.
+    Seek,
+}
+
 /// A run.
 #[derive(Debug)]
 pub struct Sim {
@@ -61,8 +76,7 @@ pub struct Sim {
     phase: Mutex<Phase>,
     /// Notified when the phase changes.
     pub phase_changed: Notify,
-    /// The requests of clients with their brokers, except Fetch, and Produce without a transaction. Faults wait for them.
-    pub requests: broadcast::Sender<(ApiKey, i32)>,
+    triggers: broadcast::Sender<(Trigger, i32)>,
     started: Instant,
     history: Mutex<History>,
     observer: Mutex<Observer>,
@@ -90,7 +104,7 @@ impl Sim {
             hosts,
             phase: Mutex::new(Phase::Running),
             phase_changed: Notify::new(),
-            requests: broadcast::Sender::new(16),
+            triggers: broadcast::Sender::new(16),
             started: Instant::now(),
             history: Mutex::default(),
             observer: Mutex::default(),
@@ -109,6 +123,23 @@ impl Sim {
     /// The recorded events for the checkers.
     pub fn history(&self) -> HistoryGuard<'_> {
         HistoryGuard { history: self.history.lock(), _uncharged: Charged::to_nobody() }
+    }
+
+    /// Reports an event at a broker to the faults that wait for it.
+    pub fn trigger(&self, trigger: Trigger, broker: i32) {
+        let _no_fault_waits = self.triggers.send((trigger, broker));
+    }
+
+    /// Waits for one of these events. Returns it, and its broker.
+    pub async fn next_trigger(&self, wanted: &[Trigger]) -> (Trigger, i32) {
+        let mut triggers = self.triggers.subscribe();
+        loop {
+            if let Ok((trigger, broker)) = triggers.recv().await
+                && wanted.contains(&trigger)
+            {
+                return (trigger, broker);
+            }
+        }
     }
 
     /// Notes that the run has reached a rare case.

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::program::{Program, public};
 use crate::history::{Partition, Step};
 use crate::plan::{Habit, ms, secs};
-use crate::sim::Phase;
+use crate::sim::{Phase, Trigger};
 
 /// The control of either kind of consumer.
 #[derive(Clone)]
@@ -34,6 +34,9 @@ impl Control {
         };
         if result.is_ok() {
             program.begin(partition, Step::Sought(start));
+            if let Some(state) = program.sim.registry.cluster_state().partition(partition.0, partition.1) {
+                program.sim.trigger(Trigger::Seek, state.leader);
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use crate::chance::Chance;
 use crate::faults::Fault;
 use crate::history::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use crate::plan::{TOPIC, Workload, ms, secs};
-use crate::sim::Sim;
+use crate::sim::{Sim, Trigger};
 
 const REQUESTS: [ApiKey; 7] = [
     ApiKey::JoinGroup,
@@ -43,7 +43,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         let moment = async {
             match former.take() {
                 Some(former) => ("loading", next_coordinator(sim, topic, former).await),
-                None => (api.name(), next_request(sim, &[api]).await.1),
+                None => (api.name(), sim.next_trigger(&[Trigger::Request(api)]).await.1),
             }
         };
         let Ok((state, broker)) = timeout_at(until.min(Instant::now() + secs(3)), moment).await else {
@@ -101,18 +101,6 @@ pub(crate) fn random_failure(broker: i32, chance: &mut Chance) -> Fault {
         6 => Fault::Island { broker },
         7 => Fault::CutOff { broker },
         _ => Fault::ClientsCut { broker },
-    }
-}
-
-/// Waits until a client sends one of these requests. Returns it, and the broker that gets it.
-pub(crate) async fn next_request(sim: &Sim, apis: &[ApiKey]) -> (ApiKey, i32) {
-    let mut requests = sim.requests.subscribe();
-    loop {
-        if let Ok((sent, broker)) = requests.recv().await
-            && apis.contains(&sent)
-        {
-            return (sent, broker);
-        }
     }
 }
 

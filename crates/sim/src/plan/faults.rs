@@ -55,8 +55,10 @@ pub enum FaultKind {
     Outage,
     /// All brokers stop, and a new cluster starts at their addresses.
     WipedCluster,
-    /// Coordinators and leaders fail during a chosen request. The only kind that depends on the clients.
+    /// Coordinators and leaders fail during a chosen request.
     AtRequests,
+    /// A leader fails just after an append, a commit, its election or a seek.
+    AtEvents,
     /// An operator moves leaderships and replicas.
     Reassignment,
     /// An operator replaces every broker by a new one.
@@ -76,7 +78,7 @@ pub enum FaultKind {
 }
 
 /// Each kind, with its usual share of the seeds that have faults, in percent.
-const SHARES: [(FaultKind, u64); 34] = [
+const SHARES: [(FaultKind, u64); 35] = [
     (FaultKind::Kill, 20),
     (FaultKind::Shutdown, 12),
     (FaultKind::DeadHost, 15),
@@ -103,6 +105,7 @@ const SHARES: [(FaultKind, u64); 34] = [
     (FaultKind::Outage, 8),
     (FaultKind::WipedCluster, 3),
     (FaultKind::AtRequests, 40),
+    (FaultKind::AtEvents, 25),
     (FaultKind::Reassignment, 10),
     (FaultKind::AllReplaced, 4),
     (FaultKind::TopicRecreated, 10),

@@ -8,7 +8,7 @@ use milena_protocol::Uuid;
 use milena_protocol::records::{BatchHeader, RecordBatch, RecordBatches};
 use milena_storage::LogReader;
 
-use super::{Sim, client_clock_ms};
+use super::{Sim, Trigger, client_clock_ms};
 use crate::history::{
     ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, ThinCommit, Watermark,
 };
@@ -153,7 +153,16 @@ impl Change<'_> {
                 self.view.log_end_offset,
             );
         }
+        if let Some(before) = before.filter(|_| leads && !is_new_role) {
+            if before.log_end_offset < self.view.log_end_offset {
+                self.sim.trigger(Trigger::Append, broker);
+            }
+            if before.high_watermark < high_watermark {
+                self.sim.trigger(Trigger::Commit, broker);
+            }
+        }
         if leads && is_new_role {
+            self.sim.trigger(Trigger::Election, broker);
             history.leaders.push(Leader { at, topic_id, partition, leader_epoch, broker });
         }
         if leads && (is_new_role || before.is_some_and(|before| before.high_watermark != high_watermark)) {

@@ -10,12 +10,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::chance::Chance;
 use crate::faults::{Fault, blocked};
-use crate::groups::coordinator_faults::{next_coordinator, next_request, random_failure};
+use crate::groups::coordinator_faults::{next_coordinator, random_failure};
 use crate::history::TRANSACTIONS_TOPIC;
 use crate::network::MachineId;
 use crate::note;
 use crate::plan::{ms, secs};
-use crate::sim::Sim;
+use crate::sim::{Sim, Trigger};
 
 /// The states in the coordinator's log, by their number.
 const STATES: [&str; 6] =
@@ -37,9 +37,14 @@ const REQUESTS: [(ApiKey, u64); 6] = [
 pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
     let mut under_way = JoinSet::new();
     loop {
-        let apis: Vec<_> =
-            REQUESTS.iter().filter(|(_, percent)| chance.percent(*percent)).map(|(api, _)| *api).collect();
-        let Ok((api, asked)) = timeout_at(until, next_request(sim, &apis)).await else { break };
+        let apis: Vec<_> = REQUESTS
+            .iter()
+            .filter(|(_, percent)| chance.percent(*percent))
+            .map(|(api, _)| Trigger::Request(*api))
+            .collect();
+        let Ok((Trigger::Request(api), asked)) = timeout_at(until, sim.next_trigger(&apis)).await else {
+            break;
+        };
         let lasts = chance.time(ms(10), sim.plan.session_timeout * 2);
         if chance.one_in(4) {
             lose_responses(sim, api, asked).await;

@@ -21,7 +21,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_response_header};
 
 use crate::history::ConsumerId;
-use crate::sim::Sim;
+use crate::sim::{Sim, Trigger};
 use acquired::AskedShareFetch;
 use fetched::{AskedFetch, FetchWitness};
 use grouped::{GroupWitness, PendingGroupRequest};
@@ -77,7 +77,7 @@ impl Witness {
         let asked = match head.api() {
             Some(ApiKey::Produce) => ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
                 if request.transactional_id.is_some() {
-                    let _no_fault_waits = self.sim.requests.send((ApiKey::Produce, self.broker(connection)));
+                    self.sim.trigger(Trigger::Request(ApiKey::Produce), self.broker(connection));
                 }
                 let history = &mut self.sim.history();
                 let carried =
@@ -92,28 +92,28 @@ impl Witness {
             }),
             Some(api @ ApiKey::ShareFetch) => {
                 let broker = self.broker(connection);
-                let _no_fault_waits = self.sim.requests.send((api, broker));
+                self.sim.trigger(Trigger::Request(api), broker);
                 let request = ShareFetchRequest::decode(&mut decoder, version).ok();
                 request.map(|request| {
                     Asked::ShareFetch(AskedShareFetch::new(&self.sim, self.client, broker, &request))
                 })
             }
             Some(api @ ApiKey::ShareAcknowledge) => {
-                let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
+                self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 if let Ok(request) = ShareAcknowledgeRequest::decode(&mut decoder, version) {
                     acquired::note_acknowledge(&self.sim, self.client, &request);
                 }
                 None
             }
             Some(api @ ApiKey::InitProducerId) => {
-                let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
+                self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let request = InitProducerIdRequest::decode(&mut decoder, version).ok();
                 request
                     .and_then(|request| AskedInit::new(&self.sim, head.client_id.as_deref(), &request))
                     .map(Asked::Init)
             }
             Some(api) => {
-                let _no_fault_waits = self.sim.requests.send((api, self.broker(connection)));
+                self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
                 let witness = GroupWitness { sim: &self.sim, client: self.client, consumer, history };
                 witness
