@@ -35,7 +35,10 @@ const THEMES: [(&str, &[&str]); 8] = [
             "/timestamps",
         ],
     ),
-    ("links", &["link/narrow", "link/changes", "link/lasting", "link/size-limit", "/floods"]),
+    (
+        "links",
+        &["link/narrow", "link/changes", "link/lasting", "link/size-limit", "response-limit", "/floods"],
+    ),
     (
         "addresses",
         &["stale-metadata", "isolation", "reassignment", "wire/moved", "wire/swapped", "wire/silent"],

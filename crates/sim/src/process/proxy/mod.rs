@@ -58,6 +58,9 @@ const FAULTS: [(&str, Fault); 8] = [
 /// Loses the JoinGroup requests of a process that has already been in the group.
 const LOST_JOINS: &str = "wire/lost-joins";
 
+/// Closes a connection at a large response.
+const RESPONSE_LIMIT: &str = "wire/response-limit";
+
 fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
     FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.swarm.has(name, 8))
 }
@@ -76,6 +79,8 @@ pub(super) struct Proxy {
     client: u32,
     faults: Vec<(&'static str, Fault)>,
     size_limit: Option<usize>,
+    /// The size of a response above which the proxy closes the connection.
+    response_limit: Option<usize>,
     versions: OlderVersions,
     chance: Mutex<Chance>,
     /// The share of each API's requests that get each fault, in percent.
@@ -94,6 +99,8 @@ impl Proxy {
             client,
             faults: faults_of(&sim.plan).collect(),
             size_limit: sim.plan.proxy_size_limit(),
+            response_limit: (sim.plan.has_faults && swarm.has(RESPONSE_LIMIT, 8))
+                .then(|| spread(&mut swarm.chance(RESPONSE_LIMIT), 1_000, 2 << 20) as usize),
             versions: OlderVersions::draw(&sim.plan),
             chance: Mutex::new(swarm.chance(&format!("wire/{client}/{:?}", sim.now()))),
             shares: Mutex::default(),
@@ -246,6 +253,16 @@ impl ProxyConnection {
 
     /// Returns the frame that the client gets. Neither has a length prefix. An error resets the connection.
     pub(super) async fn pass_response(&self, frame: Bytes) -> io::Result<Bytes> {
+        let Proxy { sim, client, response_limit, .. } = &*self.proxy;
+        if self.proxy.is_active() && response_limit.is_some_and(|limit| frame.len() > limit) {
+            note!(
+                sim.trace,
+                "the proxy closes a connection of c{client} at a response of {} bytes",
+                frame.len()
+            );
+            sim.visit(RESPONSE_LIMIT);
+            return Err(io::ErrorKind::ConnectionReset.into());
+        }
         let change = frame.first_chunk().and_then(|id| self.changes.lock().remove(&i32::from_be_bytes(*id)));
         match change {
             None => Ok(frame),
