@@ -52,6 +52,20 @@ impl Control {
         }
     }
 
+    /// Makes several calls for one partition without an `await`, so that the driver sees only their combined effect.
+    pub(super) fn call_in_burst(&self, program: &Program, partition: Partition) {
+        let count = program.chance().range(2, 5);
+        for _ in 0..count {
+            let call = program.chance().below(5);
+            match (call, self) {
+                (0, Self::Member(control)) => drop(control.commit_async()),
+                (0..=2, _) => self.seek(program, partition, program.random_start(self.position(partition))),
+                _ => self.set_paused(program, partition, call == 3),
+            }
+        }
+        self.set_paused(program, partition, false);
+    }
+
     /// Seeks and pauses until all faults are healed. At the end of the run, it shows the positions to the checkers.
     pub(super) async fn operate(self, program: Arc<Program>) {
         let mut paused = Vec::new();

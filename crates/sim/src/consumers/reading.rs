@@ -113,6 +113,14 @@ impl Reading {
     ) -> LoopEnd {
         let program = &self.program;
         loop {
+            if program.follows(Habit::CallsInBursts, 8) {
+                let owned = program.owned();
+                let index = program.chance().index(owned.len());
+                owned
+                    .get(index)
+                    .into_iter()
+                    .for_each(|partition| self.control.call_in_burst(program, *partition));
+            }
             let has_timeout = program.follows(Habit::DropsFutures, 1);
             let commits_when_idle = self.worker.is_none() && self.must_commit();
             let polled = tokio::select! {

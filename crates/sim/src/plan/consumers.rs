@@ -76,6 +76,8 @@ pub enum Habit {
     Seeks,
     /// Another task pauses and resumes.
     Pauses,
+    /// It seeks, pauses, resumes and commits several times just before a poll, without giving the driver a turn in between.
+    CallsInBursts,
     /// It changes its subscription or its assignment.
     Resubscribes,
     /// It asks for partitions and offsets.
@@ -89,7 +91,7 @@ pub enum Habit {
 }
 
 /// The habits with their names and their shares of the seeds.
-const HABITS: [(Habit, &str, u64); 12] = [
+const HABITS: [(Habit, &str, u64); 13] = [
     (Habit::WorksSlowly, "slow-handlers", 50),
     (Habit::DropsFutures, "dropped-futures", 35),
     (Habit::KeepsRecords, "kept-records", 35),
@@ -100,6 +102,7 @@ const HABITS: [(Habit, &str, u64); 12] = [
     (Habit::IsCancelled, "cancelled-loops", 35),
     (Habit::Seeks, "seeks", 25),
     (Habit::Pauses, "pauses", 25),
+    (Habit::CallsInBursts, "bursts", 25),
     (Habit::Resubscribes, "resubscriptions", 30),
     (Habit::LooksUp, "look-ups", 10),
 ];
