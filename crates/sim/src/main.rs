@@ -193,7 +193,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
                     }
                     let seed_started = Instant::now();
                     let report = run(seed, options.clone());
-                    times.lock().push((seed_started.elapsed(), seed));
+                    times.lock().push((seed_started.elapsed(), seed, report.steps));
                     if !report.violations.is_empty() {
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
@@ -217,7 +217,8 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
     write!(out, "{}{}", tally.into_inner(), statistics.into_inner())?;
     let mut times = times.into_inner();
     times.sort_unstable();
-    let slowest = times.iter().rev().take(5).map(|(took, seed)| format!("{seed} ({took:.1?})"));
+    let slowest =
+        times.iter().rev().take(5).map(|(took, seed, steps)| format!("{seed} ({took:.1?}, {steps} steps)"));
     writeln!(out, "the slowest seeds: {}", slowest.collect::<Vec<_>>().join(", "))?;
     writeln!(out, "{count} seeds in {took:.1?}, {:.0} a second", count as f64 / took.as_secs_f64())?;
     if !failed.is_empty() {
@@ -231,11 +232,12 @@ fn summarise(report: &Report) -> Result<()> {
     let history = &report.history;
     writeln!(
         out,
-        "seed {}: {} records sent, {} read, {:?} of virtual time, history {:016x}",
+        "seed {}: {} records sent, {} read, {:?} of virtual time, {} steps, history {:016x}",
         report.seed,
         history.sent.len(),
         history.read.len() + history.share.records.len(),
         report.lasted,
+        report.steps,
         report.hash
     )?;
     // Print only one error of each kind.

@@ -30,6 +30,11 @@ use crate::{checkers, consumers, note, schedule, share_worker, transactions};
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
 const CALM_WITHIN: Duration = Duration::from_secs(40);
 
+/// The budget of a run, in writes to the network. Unlike real time, it is the same on every machine.
+const STEPS_MAX: u64 = 150_000;
+/// A run that uses up its budget this long after the healing is not expensive, but stuck in a loop.
+const LOOP_AFTER: Duration = Duration::from_secs(120);
+
 /// How often a run waits for a moment at which all programs and all replicas are done.
 const END_ATTEMPTS: usize = 5;
 
@@ -59,6 +64,8 @@ pub struct Report {
     pub history: History,
     /// The virtual duration of the run.
     pub lasted: Duration,
+    /// The number of writes to the network.
+    pub steps: u64,
     /// The features and settings that were on, with their values.
     pub choices: BTreeMap<String, String>,
     /// The rare cases that the run has reached.
@@ -108,16 +115,41 @@ async fn play(seed: u64, options: Options) -> Report {
     let sim = Sim::new(plan, trace, network, registry, hosts);
     let entered = enter(Rc::new(Surroundings(sim.clone())));
     let mut run = Run { sim: sim.clone(), producers: JoinSet::new(), others: JoinSet::new() };
-    run.play().await;
+    let is_complete = tokio::select! {
+        biased;
+        () = run.play() => true,
+        () = use_up_budget(&sim) => false,
+    };
     let mut history = std::mem::take(&mut *sim.history());
     run.end().await;
     drop(entered);
-    let Verdict { violations, tally } = checkers::check(&mut history);
+    let Verdict { violations, tally } =
+        if is_complete { checkers::check(&mut history) } else { checkers::abandon(&history) };
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }
     let (choices, visits) = (sim.plan.swarm.choices(), sim.visits());
-    Report { seed, violations, tally, hash: sim.trace.hash(), history, lasted: sim.now(), choices, visits }
+    Report {
+        seed,
+        violations,
+        tally,
+        hash: sim.trace.hash(),
+        history,
+        lasted: sim.now(),
+        steps: sim.network.writes(),
+        choices,
+        visits,
+    }
+}
+
+async fn use_up_budget(sim: &Sim) {
+    while sim.network.writes() < STEPS_MAX {
+        sleep(Duration::from_secs(1)).await;
+    }
+    let history = &mut *sim.history();
+    if sim.phase() != Phase::Running && sim.now() > history.healed_at + LOOP_AFTER {
+        history.broken.push(format!("no end: the clients are still busy after {STEPS_MAX} steps"));
+    }
 }
 
 struct Run {

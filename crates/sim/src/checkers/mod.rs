@@ -33,8 +33,9 @@ pub mod share_group;
 mod tests;
 mod verdict;
 
+use self::verdict::Check;
 pub use self::verdict::{Tally, Verdict};
-use crate::history::History;
+use crate::history::{Excuse, History};
 
 /// A checker that counts what it judges and excuses.
 type Checker = fn(&History, &mut Verdict);
@@ -67,5 +68,15 @@ pub fn check(history: &mut History) -> Verdict {
     let mut verdict = Verdict { violations, ..Verdict::default() };
     CHECKERS.iter().for_each(|check| check(history, &mut verdict));
     verdict.violations.extend(liveness::check(history));
+    verdict.judge(Check::Runs, None, None);
+    verdict
+}
+
+/// The verdict on a run that has used up its budget. Its history is incomplete, so only what the programs have seen themselves counts.
+#[must_use]
+pub fn abandon(history: &History) -> Verdict {
+    let violations = [&history.broken[..], &history.consumers.violations].concat();
+    let mut verdict = Verdict { violations, ..Verdict::default() };
+    verdict.judge(Check::Runs, Some(Excuse::StepBudget), None);
     verdict
 }

@@ -44,6 +44,8 @@ pub(crate) enum Check {
     Errors,
     /// A transaction ends, and its writer and its reader go on.
     TransactionsEnd,
+    /// A run reaches its end, so that all other checks apply.
+    Runs,
 }
 
 /// For each check: how many items it has judged (`None`), and how many each excuse has taken from it.

@@ -42,6 +42,8 @@ pub enum Excuse {
     OldBroker,
     /// The client has a setting at the far end of its range.
     ExtremeSetting,
+    /// The run was abandoned because it was too expensive. This is the only excuse for a whole run, and it should stay very rare.
+    StepBudget,
 }
 
 /// A replica's batches at the end of the run.

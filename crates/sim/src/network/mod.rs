@@ -153,6 +153,12 @@ impl Network {
         self.state().distances.insert(machine, delay);
     }
 
+    /// The number of writes on all connections so far.
+    #[must_use]
+    pub fn writes(&self) -> u64 {
+        self.state().writes
+    }
+
     /// Whether packets from one machine arrive at another one.
     #[must_use]
     pub fn is_open(&self, from: MachineId, to: MachineId) -> bool {

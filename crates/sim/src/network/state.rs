@@ -29,6 +29,7 @@ pub(super) struct State {
     listeners: BTreeMap<MachineId, UnboundedSender<Accepted>>,
     connections: BTreeMap<u64, Connection>,
     next_connection: u64,
+    pub(super) writes: u64,
 }
 
 #[derive(Debug)]
@@ -102,6 +103,7 @@ impl State {
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             next_connection: 0,
+            writes: 0,
         }
     }
 
@@ -148,6 +150,7 @@ impl State {
     }
 
     pub(super) fn write(&mut self, id: u64, side: usize, bytes: Bytes) -> io::Result<()> {
+        self.writes += 1;
         let Some(connection) = self.connections.get(&id) else {
             return Err(io::ErrorKind::BrokenPipe.into());
         };
