@@ -157,14 +157,19 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
         let record = written.and_then(|written| history.transactions.records.get(written.index?));
         let called_at =
             record.and_then(|record| history.transactions.attempts[record.attempt].commit_called_at);
-        let is_repeated = read.id.offset < std::mem::replace(&mut next, read.id.offset + 1);
+        let position = std::mem::replace(&mut next, read.id.offset + 1);
+        // If retention has passed the position, the reset may go to a new leader that still has older segments.
+        let was_reset =
+            |of: &Written| position < history.log_start_offset(of.topic_id, pass.partition, read.at);
         let (kind, excuse) = match written {
             None => (Some("read but not in the log"), None),
             Some(written) if written.fate != Fate::Committed => {
                 (Some("aborted record was read"), written.excuse())
             }
             _ if called_at.is_none_or(|at| at > read.at) => (Some("open record was read"), None),
-            _ if is_repeated => (Some("read again without a seek"), loss(read.at)),
+            Some(written) if read.id.offset < position && !was_reset(written) => {
+                (Some("read again without a seek"), loss(read.at))
+            }
             _ => (None, None),
         };
         verdict.judge(Check::ReadCommitted, excuse, kind.map(|kind| format!("{kind}: {name}: {read:?}")));

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use milena::ErrorKind;
 use milena::processor::Order;
 use milena::record::RecordHeader;
 
@@ -207,7 +206,8 @@ impl<'a> Model<'a> {
             }
             Step::Sought(_) | Step::OutOfRange(_) => tenure.has_jumped = true,
             Step::EpochEnd(_) => {
-                tenure.has_jumped |= self.history.has_lost(partition.0, Some(partition.1), Duration::ZERO, at);
+                tenure.has_jumped |=
+                    self.history.has_lost(partition.0, Some(partition.1), Duration::ZERO, at);
             }
             Step::Commit(point, response) => return self.commit(event, point, response),
             Step::Released(_) => return self.release(id, event),
@@ -425,15 +425,14 @@ impl<'a> Model<'a> {
         };
         let oldest = tenure.window.front().filter(|work| Some(work.returned) <= tenure.highest_started);
         ensure(at >= deadline || oldest.is_none_or(is_too_late), "ended its drain with unfinished records")?;
-        let machine = history.consumers.consumers[event.consumer.0].machine;
-        // A broker may be too old for the commits of a member. `positions` checks that error.
-        let is_refusal = |later: &ConsumerEvent| {
-            later.consumer == event.consumer && matches!(later.step, Step::Failed(ErrorKind::Unsupported, ..))
-        };
+        let consumer = &history.consumers.consumers[event.consumer.0];
+        // A member with KIP-848 needs version 9 of OffsetCommit. `positions` checks that error.
+        let cannot_commit =
+            history.consumers.has_old_commits && consumer.setting("group.protocol") == Some("consumer");
         let is_disturbed = tenure.has_jumped
-            || history.consumers.has_old_brokers && history.consumers.events[id..].iter().any(is_refusal)
+            || cannot_commit
             || history.was_deleted(at)
-            || history.injected_into(machine, Duration::ZERO, at).next().is_some();
+            || history.injected_into(consumer.machine, Duration::ZERO, at).next().is_some();
         let is_committed =
             |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);
         let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;

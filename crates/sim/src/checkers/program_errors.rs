@@ -66,6 +66,12 @@ fn has_cause(
         (_, Some(code)) if !code.is_retriable() && injected.any(|injected| injected.code == code) => true,
         // As in Kafka, offsets meet a fatal error if their transaction times out between their verification and their write.
         (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH)) if may_time_out_early(history, instance) => true,
+        // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID))
+            if history.group.unanswered_joins.get(&instance.machine) > Some(&0) =>
+        {
+            true
+        }
         _ if is_fence(found) => was_replaced(history, instance, *at),
         (_, Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)) => true,
         (ErrorKind::Config | ErrorKind::Corrupt | ErrorKind::Unsupported | ErrorKind::NotAuthorized, _) => {

@@ -115,6 +115,7 @@ fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
 pub(crate) fn collect(sim: &Sim) {
     sim.history().consumers.has_old_brokers =
         sim.plan.swarm.choices().keys().any(|name| name.starts_with("versions"));
+    sim.history().consumers.has_old_commits = sim.plan.swarm.choices().contains_key("versions/OffsetCommit");
     if let Some(reason) = unsettled(sim) {
         return sim.history().consumers.violations.push(reason);
     }

@@ -250,6 +250,8 @@ pub struct ConsumerHistory {
     pub expected_errors: Vec<ErrorCode>,
     /// Whether brokers may lack a version that a consumer needs.
     pub has_old_brokers: bool,
+    /// Whether OffsetCommit is among those APIs.
+    pub has_old_commits: bool,
     /// The number of machines that have no running consumer, or that will close theirs once more.
     pub changing_machines: usize,
     /// What the programs have noticed themselves, such as a call that misses its deadline.

@@ -86,6 +86,10 @@ impl TransactionPlan {
         let mut plan = Self::draw_writers(swarm, swarm.pick("writers", &[0, 1, 1, 2]));
         let reset = swarm.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
         let are_static = swarm.has("static-processors", 25);
+        // A processor sends nothing until its group has rebalanced. If its id always expired in that time, it could never commit.
+        if plan.broker.number("transactional.id.expiration.ms").is_some_and(|ms| ms < 5_000) {
+            plan.broker.set("transactional.id.expiration.ms", 5_000);
+        }
         plan.has_quiet_night = swarm.has("quiet-night", 4);
         if plan.has_quiet_night {
             plan.broker.set("offsets.retention.minutes", 1);

@@ -17,7 +17,7 @@ pub(super) struct Buffers {
     unsent: BytesMut,
     unread: VecDeque<Bytes>,
     /// Whether the process has closed the connection.
-    is_closed: bool,
+    pub(super) is_closed: bool,
     /// How the other side has ended the connection.
     end: Option<Result<(), io::ErrorKind>>,
     /// When it has done that, since the start of the run.

@@ -155,6 +155,12 @@ impl Process {
         self.0.alive.is_closed()
     }
 
+    /// Whether the process has a connection that it has not closed.
+    #[must_use]
+    pub fn has_connections(&self) -> bool {
+        !self.0.sockets.are_closed()
+    }
+
     /// The total duration of the freezes that have ended.
     #[must_use]
     pub fn frozen_for(&self) -> Duration {

@@ -89,6 +89,10 @@ impl Sockets {
         }
     }
 
+    pub(super) fn are_closed(&self) -> bool {
+        self.opened.lock().iter().filter_map(Weak::upgrade).all(|buffers| buffers.lock().is_closed)
+    }
+
     pub(super) fn close_all(&self) {
         for buffers in self.opened.lock().iter().filter_map(Weak::upgrade) {
             buffers.lock().close();

@@ -13,6 +13,9 @@ use crate::plan::{FaultKind, ProducerPlan, ms, secs};
 use crate::process::Process;
 use crate::sim::{Phase, Sim};
 
+/// The time for the largest backlog on the narrowest link.
+const BACKLOG_TIME_MAX: Duration = secs(600);
+
 /// Runs the program until it has ended after the faults.
 pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
     let machine =
@@ -45,7 +48,7 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
 
 /// The maximum time from the end of the input until the program has ended.
 pub(crate) fn end_timeout(plan: &ProducerPlan) -> Duration {
-    program::proof_time(plan) + program::close_timeout(plan) * 4 + secs(30)
+    program::proof_time(plan) + program::close_timeout(plan) * 4 + BACKLOG_TIME_MAX
 }
 
 fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {

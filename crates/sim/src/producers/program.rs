@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena::{ErrorCode, Producer};
+use milena_core::config::Acks;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -15,7 +16,7 @@ use crate::chance::Chance;
 use crate::checkers::liveness::RECOVERY;
 use crate::note;
 use crate::plan::{ProducerPlan, ms, secs};
-use crate::process::{held_bytes, spawn};
+use crate::process::{Process, held_bytes, spawn};
 use crate::sim::{Phase, Sim};
 
 /// How a program ends its producer.
@@ -61,10 +62,11 @@ pub(super) async fn run(ledger: Ledger) {
         let ending = wait_for_ending(&session, &mut chance).await;
         let has_failed = session.is_over();
         session.end();
-        if sim.phase() >= Phase::Draining {
+        if sim.phase() >= Phase::Draining && proof_deadline.is_none() {
+            wait_for_backlog(&session).await;
             // As with Kafka's producer, records for a partition that the new topic lacks hold their memory until they expire.
             let expiry = if sim.history().deleted.is_empty() { Duration::ZERO } else { close_timeout(plan) };
-            proof_deadline.get_or_insert(sim.now() + proof_time(plan) + expiry);
+            proof_deadline = Some(sim.now() + proof_time(plan) + expiry);
         }
         match proof_deadline.filter(|_| !has_failed) {
             Some(deadline) => prove_recovery(&ledger, prover, deadline).await,
@@ -80,7 +82,8 @@ pub(super) async fn run(ledger: Ledger) {
     }
     // A dropped producer may still be delivering its records.
     let expired_at = sim.now() + close_timeout(plan);
-    while !background.is_empty() && has_unanswered_records(&ledger, first_client) && sim.now() < expired_at {
+    let is_busy = || Process::current().has_connections() || has_unanswered_records(&ledger, first_client);
+    while !background.is_empty() && is_busy() && sim.now() < expired_at {
         sleep(ms(500)).await;
     }
     for collector in background {
@@ -125,6 +128,33 @@ async fn wait_for_ending(session: &Session, chance: &mut Chance) -> Ending {
 async fn input_ended(sim: &Sim) {
     while sim.phase() < Phase::Draining {
         sim.phase_changed.notified().await;
+    }
+}
+
+/// Waits while the producer works through its backlog, so that the records of the proof do not have to wait behind it.
+///
+/// The backlog moves as long as further records go out for the first time. Retries do not count, because they can go on for ever.
+async fn wait_for_backlog(Session { ledger, client, .. }: &Session) {
+    let Ledger { sim, id, plan } = ledger;
+    let started_at = sim.now();
+    loop {
+        let (mut moved_at, mut largest) = (started_at, None);
+        for sent in sim
+            .history()
+            .sent_by(*id)
+            .filter(|sent| sent.queued.is_some_and(|queued| queued.client == *client))
+        {
+            moved_at = sent.attempts.first().map_or(moved_at, |first| first.at.max(moved_at));
+            let is_written = sent.has_response(ErrorCode::NONE)
+                || (plan.config.acks == Acks::None && !sent.attempts.is_empty());
+            largest =
+                largest.max((sent.outcome.is_none() && !is_written).then_some(sent.content.size as u64));
+        }
+        // The narrowest link carries ten bytes in a millisecond.
+        if largest.is_none_or(|bytes| sim.now() > moved_at + secs(3) + ms(bytes / 10)) {
+            return;
+        }
+        sleep(ms(500)).await;
     }
 }
 
