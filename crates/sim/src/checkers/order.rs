@@ -1,5 +1,5 @@
 //! Checks that no record is in a topic twice, and that the records of a producer are in the order of sending within each partition, as
-//! far as its settings promise that. Records without a fixed partition have no order, because unsent ones may move to another partition.
+//! far as its settings promise that.
 //!
 //! A topic that was created again counts as another topic. A producer may send a record with an unknown result to both.
 
@@ -32,7 +32,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                 continue;
             }
         }
-        let Some(queued) = sent.queued.filter(|_| sent.is_placed) else { continue };
+        let Some(queued) = sent.queued else { continue };
         let excuse = if promises.is_idempotent || conditions.is_untroubled() {
             excuse
         } else if promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy(sent, &place) {

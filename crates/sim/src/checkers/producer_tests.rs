@@ -29,10 +29,9 @@ fn history(log: &[u64]) -> History {
         let queued = Some(Queued { at, client: 0, order: number });
         let attempts =
             vec![ProduceAttempt { at, response: Some((at, ErrorCode::NONE)), ..ProduceAttempt::default() }];
-        history.sent.insert(
-            id,
-            Sent { at, is_placed: true, queued, outcome: Some((at, outcome)), attempts, ..Sent::default() },
-        );
+        history
+            .sent
+            .insert(id, Sent { at, queued, outcome: Some((at, outcome)), attempts, ..Sent::default() });
     }
     let mut builder = BatchBuilder::new(Vec::new());
     for number in log {
@@ -121,7 +120,6 @@ fn checkers_of_producers_find_exactly_the_error() {
         (&[0, 1, 2, 2], |history| forget(history, 0, 6), "twice"),
         (&[0, 1, 1, 2], |history| forget(history, 0, 4), "twice"),
         (&[0, 2, 1], |_| {}, "out of order"),
-        (&[0, 2, 1], |history| last(history).is_placed = false, ""),
         (&[0, 2, 1], use_acks_1, ""),
         (&[0, 2, 1], use_acks_1_without_faults, "out of order"),
         (ALL, |history| last(history).attempts.clear(), "made up"),

@@ -14,8 +14,6 @@ pub struct Sent {
     pub at: Duration,
     /// The partition that the program or its partitioner has selected.
     pub partition: Option<i32>,
-    /// Whether the program or the key decides the partition. Other records may move, so they have no order.
-    pub is_placed: bool,
     /// What the record contains.
     pub content: Content,
     /// `None` if the call has failed or was dropped.
@@ -134,8 +132,6 @@ pub struct ProducerPromises {
     pub is_compressed: bool,
     /// `batch.size`.
     pub batch_size: usize,
-    /// The size to which a batch of several records may grow.
-    pub largest_batch_size: usize,
     /// `max.request.size`.
     pub max_request_size: usize,
     /// `buffer.memory`.
@@ -146,7 +142,7 @@ pub struct ProducerPromises {
     pub time_to_deliver: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
     pub recovery_time: Option<Duration>,
-    /// How long it may need to find a new leader after a host has died (unhealthy_40). `None` if its settings make it wait for a timeout.
+    /// How long it may need to find a new leader after a host has died (unhealthy_36). `None` if its settings make it wait for a timeout.
     pub failover_time: Option<Duration>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milena_core::config::{Acks, KeyPartitioner, ProducerConfig};
+use milena_core::config::{Acks, ProducerConfig};
 
 use super::clients;
 use crate::swarm::{Drawn, Setting, Swarm, spread};
@@ -239,15 +239,6 @@ impl ProducerPlan {
         let floor = self.config.client.suspicion_floor;
         let is_prompt = self.config.idempotence && !floor.is_zero() && floor <= Duration::from_millis(500);
         (is_prompt && self.can_work()).then(|| clients::backoff_time(&self.settings) + self.config.linger)
-    }
-
-    /// Whether the built-in partitioner selects the partition of a record by its key.
-    #[must_use]
-    pub fn hashes_keys(&self) -> bool {
-        let config = &self.config;
-        !config.partitioner_ignore_keys
-            && !config.partitioner_round_robin
-            && config.key_partitioner != KeyPartitioner::Random
     }
 }
 

@@ -36,7 +36,6 @@ impl Partitioner for RoundRobin {
         };
         let calls = self.ledger.update_record(id, |sent| {
             sent.partition = partition;
-            sent.is_placed |= partition.is_some();
             sent.partitioner_calls += 1;
             sent.partitioner_calls
         });

@@ -67,7 +67,6 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         max_in_flight: config.client.max_in_flight,
         is_compressed: config.compression != Compression::None,
         batch_size: config.batch_size,
-        largest_batch_size: if config.idempotence { config.batch_max_bytes } else { config.batch_size },
         max_request_size: config.max_request_size,
         buffer_memory: config.buffer_memory,
         delivery_timeout: config.delivery_timeout,

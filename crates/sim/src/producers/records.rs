@@ -42,7 +42,6 @@ impl Draft {
         let sent = Sent {
             at: ledger.sim.now(),
             partition,
-            is_placed: partition.is_some() || (key.is_some() && ledger.plan.hashes_keys()),
             content: Content {
                 size: [key, value].into_iter().flatten().map(<[u8]>::len).sum(),
                 has_key: key.is_some(),
