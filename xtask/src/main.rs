@@ -6,6 +6,7 @@ mod behaviours;
 mod codegen;
 mod lines;
 mod mutants;
+mod planted;
 mod public_api;
 mod source;
 mod tidy;
@@ -24,6 +25,8 @@ enum Command {
     Lines(lines::Args),
     /// Plants random defects in the code that keeps records safe, and prints those that no test finds. Needs cargo-mutants.
     Mutants(mutants::Args),
+    /// Plants known defects in a copy of the client and the broker. Fails if the simulation does not find one of them.
+    Planted(planted::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
     /// crates, import cycles, C code in the default build.
     Tidy,
@@ -36,6 +39,7 @@ fn main() -> std::process::ExitCode {
         Command::Behaviours => behaviours::run(),
         Command::Lines(args) => lines::run(&args),
         Command::Mutants(args) => mutants::run(&args),
+        Command::Planted(args) => planted::run(&args),
         Command::Tidy => tidy::run(),
     };
     match outcome {

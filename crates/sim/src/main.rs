@@ -54,6 +54,9 @@ struct Arguments {
     /// Run each seed again without Milena's inventions, such as growing batches, and count their wins and losses
     #[arg(long, conflicts_with = "seed")]
     compare: bool,
+    /// Start no further seed after one has failed
+    #[arg(long)]
+    fail_fast: bool,
     /// Count the visits of the rare branches in client and broker, and name those without a visit
     #[arg(long, conflicts_with = "logs")]
     branches: bool,
@@ -102,7 +105,7 @@ fn main() -> Result<ExitCode> {
             }
             usize::from(!report.violations.is_empty())
         }
-        None => play_all(parse_range(&arguments.seeds)?, &options, arguments.jobs, arguments.compare)?,
+        None => play_all(parse_range(&arguments.seeds)?, &options, &arguments)?,
     };
     if let Some(branches) = branches {
         branches.report(&mut std::io::stdout())?;
@@ -176,7 +179,7 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
     Ok(range)
 }
 
-fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -> Result<usize> {
+fn play_all(seeds: Range<u64>, options: &Options, arguments: &Arguments) -> Result<usize> {
     let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
     let (failed, times) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
     let tally = Mutex::new(Tally::default());
@@ -184,11 +187,11 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
     let (statistics, mut plain) = (Mutex::new(Statistics::default()), options.clone());
     plain.forced.turn_on("no-inventions");
     std::thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
+        for _ in 0..arguments.jobs.max(1) {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end {
+                    if seed >= seeds.end || (arguments.fail_fast && !failed.lock().is_empty()) {
                         return;
                     }
                     let seed_started = Instant::now();
@@ -198,7 +201,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
                         let _unread = summarise(&report);
                         failed.lock().push(seed);
                     }
-                    let other = compares.then(|| run(seed, plain.clone()).history);
+                    let other = arguments.compare.then(|| run(seed, plain.clone()).history);
                     statistics.lock().add(seed, &report.history, other.as_ref());
                     tally.lock().add(&report.tally);
                     for what in report.visits {
@@ -208,7 +211,7 @@ fn play_all(seeds: Range<u64>, options: &Options, jobs: usize, compares: bool) -
             });
         }
     });
-    let (mut failed, count, took) = (failed.into_inner(), seeds.end - seeds.start, started.elapsed());
+    let (mut failed, count, took) = (failed.into_inner(), times.lock().len(), started.elapsed());
     failed.sort_unstable();
     let mut out = std::io::stdout().lock();
     for (what, seeds) in coverage.into_inner() {

@@ -1,0 +1,193 @@
+//! The defects that the simulation must find.
+
+/// A change of one place in the code.
+pub(super) struct Defect {
+    pub(super) name: &'static str,
+    /// The path below `crates/`.
+    pub(super) file: &'static str,
+    /// Text that the file has exactly once.
+    pub(super) original: &'static str,
+    /// What replaces it. `$0` is the original text, and `$ON` is true in a run with this defect.
+    pub(super) replacement: &'static str,
+}
+
+pub(super) const DEFECTS: &[Defect] = &[
+    // The producer.
+    Defect {
+        name: "error-is-never-retried",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "_ if code.is_retriable() && self.may_retry(batch)",
+        replacement: "$0 && !$ON",
+    },
+    Defect {
+        name: "disconnect-is-never-retried",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "if self.may_retry(batch) || limits.has_grown_too_far(&link)",
+        replacement: "if !$ON && (self.may_retry(batch) || limits.has_grown_too_far(&link))",
+    },
+    Defect {
+        name: "sequence-error-fails-the-batch",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => return Verdict::RetryInTurn,",
+        replacement: "ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if !$ON => return Verdict::RetryInTurn,",
+    },
+    Defect {
+        name: "batch-in-doubt-is-renumbered",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "PartitionOutcome::Unknown { .. } if",
+        replacement: "PartitionOutcome::Unknown { .. } if $ON && batch.sequence.is_some() && !turn.state.is_transactional() => Verdict::Renumber, $0",
+    },
+    Defect {
+        name: "timeout-counts-as-written",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "let outcome = if partition.error_code.is_ok()",
+        replacement: "$0 || ($ON && partition.error_code == ErrorCode::REQUEST_TIMED_OUT)",
+    },
+    Defect {
+        name: "reported-offset-is-wrong",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "Some(partition.base_offset)",
+        replacement: "Some(partition.base_offset + i64::from($ON))",
+    },
+    Defect {
+        name: "error-counts-as-not-written",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "fn may_be_written(code: ErrorCode) -> bool {",
+        replacement: "$0 if $ON { return false; }",
+    },
+    Defect {
+        name: "large-batch-is-not-split",
+        file: "core/src/producer/sender/produce_response.rs",
+        original: "batch.can_split() && self.settings.splits_large_batches",
+        replacement: "$0 && !$ON",
+    },
+    Defect {
+        name: "records-expire-early",
+        file: "core/src/producer/sender/mod.rs",
+        original: "let timeout = self.settings.delivery_timeout;",
+        replacement: "let timeout = self.settings.delivery_timeout / (1 + u32::from($ON));",
+    },
+    Defect {
+        name: "records-expire-late",
+        file: "core/src/producer/sender/mod.rs",
+        original: "delivery_timeout: config.delivery_timeout,",
+        replacement: "delivery_timeout: config.delivery_timeout * (1 + u32::from($ON)),",
+    },
+    Defect {
+        name: "dead-leader-is-waited-for",
+        file: "core/src/producer/sender/mod.rs",
+        original: "config.resends_to_new_leader",
+        replacement: "($0 && !$ON)",
+    },
+    // Transactions.
+    Defect {
+        name: "abort-commits",
+        file: "core/src/producer/transaction/requests.rs",
+        original: "committed: *commits",
+        replacement: "$0 || $ON",
+    },
+    Defect {
+        name: "transaction-commits-a-later-offset",
+        file: "core/src/producer/transaction/requests.rs",
+        original: "committed_offset: consumed.offset",
+        replacement: "$0 + i64::from($ON)",
+    },
+    Defect {
+        name: "abort-does-not-rewind",
+        file: "core/src/consumer/group/group_handle.rs",
+        original: "fn rewind_uncommitted(&self) {",
+        replacement: "$0 if $ON { return; }",
+    },
+    Defect {
+        name: "aborted-records-are-returned",
+        file: "core/src/consumer/fetched_batches.rs",
+        original: "ongoing.insert(begun.producer_id);",
+        replacement: "if !$ON { $0 }",
+    },
+    Defect {
+        name: "abort-hides-later-transactions",
+        file: "core/src/consumer/fetched_batches.rs",
+        original: "aborted.remove(&header.producer_id);",
+        replacement: "if !$ON { $0 }",
+    },
+    // Consumers and processors.
+    Defect {
+        name: "pause-is-ignored",
+        file: "core/src/consumer/consumer_handle.rs",
+        original: "self.buffer.set_paused(partition, is_paused)",
+        replacement: "self.buffer.set_paused(partition, is_paused && !$ON)",
+    },
+    Defect {
+        name: "leader-change-resets-the-position",
+        file: "core/src/consumer/fetcher.rs",
+        original: "ErrorCode::OFFSET_OUT_OF_RANGE => return",
+        replacement: "ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH if $ON => return turn.state.subscription.await_reset(partition), $0",
+    },
+    Defect {
+        name: "poll-stores-offsets",
+        file: "core/src/consumer/fetch_buffer/positions.rs",
+        original: "of.or(last_polled.as_ref()).filter(|_| !state.stores_offsets)",
+        replacement: "of.or(last_polled.as_ref()).filter(|_| !state.stores_offsets || $ON)",
+    },
+    Defect {
+        name: "missed-generation-keeps-partitions",
+        file: "core/src/consumer/group/classic_membership.rs",
+        original: "if has_missed_generation &&",
+        replacement: "$0 !$ON &&",
+    },
+    Defect {
+        name: "processor-ignores-keys",
+        file: "client/src/processor/partition_work.rs",
+        original: "Order::ByKey => record.key",
+        replacement: "Order::ByKey if $ON => None, $0",
+    },
+    // The broker.
+    Defect {
+        name: "duplicates-are-not-detected",
+        file: "storage/src/producer_state.rs",
+        original: "entry.batches.iter().copied().find(|batch| batch.is_same(header))",
+        replacement: "$0.filter(|_| !$ON)",
+    },
+    Defect {
+        name: "gaps-are-accepted",
+        file: "storage/src/producer_state.rs",
+        original: "if in_sequence {",
+        replacement: "if in_sequence || $ON {",
+    },
+    Defect {
+        name: "producers-expire-early",
+        file: "storage/src/producer_state.rs",
+        original: "now_ms.saturating_sub(entry.last_timestamp) < expiration_ms",
+        replacement: "($0 && !$ON)",
+    },
+    Defect {
+        name: "acknowledges-before-replication",
+        file: "broker/src/replica_manager/partition/mod.rs",
+        original: "if state.high_watermark() <= appended.info.last_offset",
+        replacement: "$0 && !$ON",
+    },
+    Defect {
+        name: "former-leader-acknowledges",
+        file: "broker/src/replica_manager/partition/mod.rs",
+        original: "if state.role() != Role::Leader || self.led_since() != appended.led_since {",
+        replacement: "$0 if $ON { return Some(Ok(())); }",
+    },
+    Defect {
+        name: "min-insync-replicas-is-ignored",
+        file: "broker/src/replica_manager/replica/partition_state.rs",
+        original: "if self.role != Role::Leader || self.isr.len() < self.min_isr()",
+        replacement: "$0 && !$ON",
+    },
+    Defect {
+        name: "open-transactions-are-readable",
+        file: "broker/src/replica_manager/partition/view.rs",
+        original: "self.reader().last_stable_offset(high_watermark)",
+        replacement: "if $ON { high_watermark } else { $0 }",
+    },
+    Defect {
+        name: "former-member-may-commit",
+        file: "broker/src/coordinator/group/classic/group.rs",
+        original: "if committer.generation < 0 && self.state == ClassicGroupState::Empty",
+        replacement: "$0 || $ON",
+    },
+];
