@@ -76,7 +76,7 @@ impl FailedRecord<'_> {
             // Otherwise the client has caused this error itself, with wrong sequence numbers.
             (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
                 sent.has_response(code)
-                    && (history.forgotten_producer(sent).is_some()
+                    && (!history.forgotten_during(sent).is_empty()
                         || history.has_lost(TOPIC, failure.partition, queued.at, at))
             }
             (_, Some(code)) => sent.has_response(code),

@@ -14,8 +14,8 @@ use crate::history::{Excuse, History, Outcome, RecordId, Sent, TOPIC};
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let conditions = Conditions::of_all(history);
     let mut first_copies: BTreeMap<(Uuid, RecordId), Place> = BTreeMap::new();
-    // By topic, partition, machine and producer: of the records so far, the one that was queued last.
-    let mut newest: BTreeMap<(Uuid, i32, u32, u32), (u64, Place)> = BTreeMap::new();
+    // By topic, partition, machine and producer.
+    let mut sequences: BTreeMap<(Uuid, i32, u32, u32), Sequence> = BTreeMap::new();
     for place in places(history).filter(|place| !place.is_lost) {
         let Place { topic_id, partition, record, .. } = place;
         let (Some(conditions), Some(sent)) = (conditions.get(&record.producer), history.sent.get(&record))
@@ -23,31 +23,55 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             continue;
         };
         let promises = &conditions.machine.promises;
-        let excuse = if promises.is_idempotent { history.forgotten_producer(sent) } else { None };
+        let forgotten = history.forgotten_during(sent);
+        let forgotten = || forgotten.iter().filter(|(id, _)| *id == topic_id).map(|(_, forgotten)| forgotten);
         let earlier = first_copies.insert((topic_id, record), place);
         if promises.is_idempotent || promises.retries == 0 || conditions.is_undisturbed {
+            // A leader that has forgotten the producer before the first copy knows that copy again.
+            let excuse = forgotten().find(|forgotten| forgotten.offset > earlier.unwrap_or(place).offset);
             let violation = earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
-            verdict.judge(Check::Duplicates, excuse, violation);
+            verdict.judge(Check::Duplicates, excuse.map(|forgotten| forgotten.cause), violation);
             if earlier.is_some() {
                 continue;
             }
         }
         let Some(queued) = sent.queued else { continue };
+        let sequence = sequences.entry((topic_id, partition, record.producer, queued.client)).or_default();
         let excuse = if promises.is_idempotent || conditions.is_untroubled() {
-            excuse
+            // The first batch that such a leader accepts sets the sequence number that it expects next. If that batch was queued before
+            // this record, the leader protects the record's order again.
+            let is_overtaken = |offset| sequence.first_order_from(offset) > Some(queued.order);
+            forgotten().find(|forgotten| is_overtaken(forgotten.offset)).map(|forgotten| forgotten.cause)
         } else if promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy(sent, &place) {
             reused_offset(sent, &place, history)
         } else {
             continue;
         };
-        let key = (topic_id, partition, record.producer, queued.client);
-        let (order, before) = newest.entry(key).or_insert((queued.order, place));
-        let violation = (*order > queued.order)
-            .then(|| format!("out of order: {place:?} was queued before {before:?}: {sent:?}"));
-        if violation.is_none() && (excuse.is_none() || promises.is_idempotent) {
-            (*order, *before) = (queued.order, place);
+        let overtaker = sequence.newest.filter(|(order, _)| *order > queued.order);
+        if overtaker.is_none() && (excuse.is_none() || promises.is_idempotent) {
+            sequence.newest = Some((queued.order, place));
         }
+        sequence.written.push((place.offset, queued.order));
+        let violation = overtaker
+            .map(|(_, before)| format!("out of order: {place:?} was queued before {before:?}: {sent:?}"));
         verdict.judge(Check::Order, excuse, violation);
+    }
+}
+
+/// The records of one producer in one partition, as far as the check has come.
+#[derive(Default)]
+struct Sequence {
+    /// The offset of each record, and its position in the order of queueing.
+    written: Vec<(i64, u64)>,
+    /// The record that was queued last, with that position.
+    newest: Option<(u64, Place)>,
+}
+
+impl Sequence {
+    /// The position in the order of queueing of the first record at or behind an offset.
+    fn first_order_from(&self, offset: i64) -> Option<u64> {
+        let index = self.written.partition_point(|(written, _)| *written < offset);
+        self.written.get(index).map(|(_, order)| *order)
     }
 }
 

@@ -82,6 +82,14 @@ fn forget(history: &mut History, producer_id: i64, seconds: u64) {
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).forgotten_producers.push(forgotten);
 }
 
+/// All records are sent twice. In between, the leader forgets their producer when its log ends at this offset.
+fn forget_at_offset(history: &mut History, offset: i64) {
+    forget(history, 0, 4);
+    let attempts = last(history).attempts.clone();
+    history.sent.values_mut().for_each(|sent| sent.attempts.clone_from(&attempts));
+    history.archive.log_mut(TOPIC, TOPIC_ID, 0).forgotten_producers[0].offset = offset;
+}
+
 fn use_acks_1(history: &mut History) {
     let promises = &mut machine(history).promises;
     (promises.acks, promises.is_idempotent) = (1, false);
@@ -119,7 +127,10 @@ fn checkers_of_producers_find_exactly_the_error() {
         (&[0, 1, 2, 2], |history| forget(history, 1, 4), "twice"),
         (&[0, 1, 2, 2], |history| forget(history, 0, 6), "twice"),
         (&[0, 1, 1, 2], |history| forget(history, 0, 4), "twice"),
+        (&[0, 1, 2, 2], |history| forget_at_offset(history, 2), "twice"),
         (&[0, 2, 1], |_| {}, "out of order"),
+        (&[0, 2, 1], |history| forget_at_offset(history, 1), ""),
+        (&[0, 2, 1], |history| forget_at_offset(history, 0), "out of order"),
         (&[0, 2, 1], use_acks_1, ""),
         (&[0, 2, 1], use_acks_1_without_faults, "out of order"),
         (ALL, |history| last(history).attempts.clear(), "made up"),

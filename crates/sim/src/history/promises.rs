@@ -12,7 +12,7 @@ use milena_protocol::records::RecordBatch;
 use milena_protocol::{Decoder, RecordKey, Uuid};
 use milena_storage::LogConfig;
 
-use super::{History, OFFSETS_TOPIC, Sent, TOPIC, records_of};
+use super::{ForgottenProducer, History, OFFSETS_TOPIC, ProduceAttempt, Sent, TOPIC, records_of};
 
 /// An event after which Kafka itself does not keep a promise. It excuses only the records, commits and transactions that it has touched,
 /// never a whole run.
@@ -211,20 +211,28 @@ impl History {
         classic.map(|(_, value)| value).chain(modern.map(|(_, value)| value)).any(|value| value.is_none())
     }
 
-    /// The excuse for a record whose producer a leader has forgotten while the record was on its way.
+    /// When leaders have forgotten the record's producer while the record was on its way, each with the id of the topic.
     ///
     /// Such a leader accepts any sequence number. It writes a retry a second time, or a later batch before the retry of an earlier one. A
     /// record that was sent once and got its response can suffer neither.
     #[must_use]
-    pub fn forgotten_producer(&self, sent: &Sent) -> Option<Excuse> {
-        let first = sent.attempts.first()?;
-        let ends = sent.attempts.iter().map(|attempt| attempt.response.map_or(Duration::MAX, |(at, _)| at));
-        let period = first.at..=ends.max().filter(|_| sent.attempts.len() > 1 || first.response.is_none())?;
-        let logs = self.archive.logs_of(TOPIC).filter(|((_, partition), _)| *partition == first.partition);
-        let mut forgotten =
-            logs.flat_map(|(_, log)| &log.forgotten_producers).filter(|one| period.contains(&one.at));
-        let is_own = |id| sent.attempts.iter().any(|attempt| attempt.producer_id == id);
-        forgotten.find(|one| is_own(one.producer_id)).map(|one| one.cause)
+    pub fn forgotten_during(&self, sent: &Sent) -> Vec<(Uuid, ForgottenProducer)> {
+        let (first, last_response) = match sent.attempts.as_slice() {
+            [] | [ProduceAttempt { response: Some(_), .. }] => return Vec::new(),
+            all @ [first, ..] => {
+                (first, all.iter().map(|attempt| attempt.response.map_or(Duration::MAX, |(at, _)| at)).max())
+            }
+        };
+        let mut found = Vec::new();
+        for (&(topic_id, partition), log) in &self.archive.logs {
+            for forgotten in log.forgotten_producers.iter().filter(|_| partition == first.partition) {
+                let is_own = sent.attempts.iter().any(|attempt| attempt.producer_id == forgotten.producer_id);
+                if is_own && first.at <= forgotten.at && Some(forgotten.at) <= last_response {
+                    found.push((topic_id, *forgotten));
+                }
+            }
+        }
+        found
     }
 
     /// All values that a setting of the topic has had, also as a default.
