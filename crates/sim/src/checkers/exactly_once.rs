@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::markers::{Fate, Written, first_unknown, interrupted_attempts, written};
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    Excuse, History, OFFSETS_TOPIC, ReadPass, SendOutcome, TRANSACTIONS_TOPIC, TransactionAttempt,
+    Excuse, History, OFFSETS_TOPIC, ProduceAttempt, ReadPass, RecordId, SendOutcome, TRANSACTIONS_TOPIC,
+    TransactionAttempt, TransactionHistory,
 };
 use crate::plan::{LEDGER, OUTPUT, TOPIC};
 
@@ -22,19 +23,14 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     check_end(history, verdict);
 }
 
-/// The excuses of the transactions that a loss has touched, by their index.
-fn excused_attempts(history: &History, output: &[Written]) -> BTreeMap<usize, Excuse> {
-    let interrupted =
-        interrupted_attempts(history).into_iter().map(|index| (index, Excuse::LostCoordinatorState));
-    let records = &history.transactions.records;
-    let unknown =
-        output.iter().filter_map(|written| Some((records.get(written.index?)?.attempt, written.excuse()?)));
-    interrupted.chain(unknown).collect()
+/// The excuses of the records with an unknown fate, by their index.
+fn unknown_records(output: &[Written]) -> BTreeMap<usize, Excuse> {
+    output.iter().filter_map(|written| Some((written.index?, written.excuse()?))).collect()
 }
 
 fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) {
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
-    let excuses = excused_attempts(history, output);
+    let unknown = unknown_records(output);
     let mut committed = BTreeMap::<usize, &Written>::new();
     for written in output {
         let sent = written.index.and_then(|index| Some((index, records.get(index)?)));
@@ -63,38 +59,56 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             }
             _ => (None, None),
         };
-        let excuse = excuse.or(excuses.get(&record.attempt).copied());
+        let excuse = excuse.or(unknown.get(&index).copied());
         verdict.judge(
             Check::Duplicates,
             excuse,
             kind.map(|kind| format!("{kind}: {record:?} is {written:?}")),
         );
     }
-    // The records of each transaction: how many the program has sent, and how many are committed.
-    let mut counts = vec![(0, 0, false); attempts.len()];
-    for (index, record) in
-        records.iter().enumerate().filter(|(_, record)| record.outcome != SendOutcome::Dropped)
-    {
-        let (sent, visible, has_failure) = &mut counts[record.attempt];
-        *sent += 1;
-        *visible += usize::from(committed.contains_key(&index));
-        *has_failure |= record.outcome == SendOutcome::Failed;
+    let mut members = vec![Vec::new(); attempts.len()];
+    for (index, record) in records.iter().enumerate() {
+        if record.outcome != SendOutcome::Dropped {
+            members[record.attempt].push(index);
+        }
     }
-    for (index, (attempt, (sent, visible, has_failure))) in attempts.iter().zip(counts).enumerate() {
-        let kind = match attempt.is_committed {
-            Some(true) if visible < sent => Some("committed but missing"),
-            _ if visible == 0 => None,
-            Some(false) => Some("aborted but visible"),
-            _ if attempt.commit_called_at.is_none() => Some("visible without a commit"),
-            _ if has_failure => Some("committed with a failed record"),
-            _ if visible < sent => Some("partly visible"),
-            _ => was_fenced(history, attempt).then_some("committed by a zombie"),
-        };
-        let mut violation = kind
-            .map(|kind| format!("{kind}: {visible} of {sent} records of transaction {index} are committed"));
-        (0..sent)
-            .for_each(|_| verdict.judge(Check::Transactions, excuses.get(&index).copied(), violation.take()));
+    for (attempt, members) in attempts.iter().zip(members) {
+        let is_partly_visible = members.iter().any(|index| committed.contains_key(index));
+        for index in members {
+            let kind = match (committed.contains_key(&index), attempt.is_committed) {
+                (false, Some(true)) => Some("committed but missing"),
+                (false, None) if is_partly_visible => Some("partly visible"),
+                (false, _) => None,
+                (true, Some(false)) => Some("aborted but visible"),
+                (true, _) if attempt.commit_called_at.is_none() => Some("visible without a commit"),
+                (true, _) if records[index].outcome == SendOutcome::Failed => {
+                    Some("committed with a failed record")
+                }
+                (true, _) => was_fenced(history, attempt).then_some("committed by a zombie"),
+            };
+            let violation =
+                kind.map(|kind| format!("{kind}: record {index}: {:?}: {attempt:?}", records[index]));
+            let mut excuse = unknown.get(&index).copied();
+            if violation.is_some() && !committed.contains_key(&index) {
+                excuse = excuse.or_else(|| reused_sequence(history, index));
+            }
+            verdict.judge(Check::Transactions, excuse, violation);
+        }
     }
+}
+
+/// The excuse for a record that a leader has taken for a duplicate, and acknowledged without writing it. A coordinator that has lost its log
+/// gives out an epoch again, so a batch can have the same sequence number as one from before the loss.
+fn reused_sequence(history: &History, index: usize) -> Option<Excuse> {
+    let TransactionHistory { attempts, records, .. } = &history.transactions;
+    let producer = history.instances[attempts[records[index].attempt].instance].machine;
+    let own = history.sent.get(&RecordId { producer, number: index as u64 })?.attempts.last()?;
+    let identity = |of: &ProduceAttempt| (of.topic_id, of.partition, of.producer_id, of.sequence);
+    let mut same = history
+        .sent_by(producer)
+        .flat_map(|sent| &sent.attempts)
+        .filter(|other| identity(other) == identity(own));
+    same.find_map(|earlier| history.lost_state(TRANSACTIONS_TOPIC, earlier.at, own.at))
 }
 
 /// Whether a later producer with the same transactional.id was built before the commit began.
@@ -117,7 +131,7 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
         let violation = violation.then(|| format!("uncommitted input: a processor has read {record:?}"));
         verdict.judge(Check::ReadCommitted, input.and_then(|input| input.excuse()), violation);
     }
-    let mut results = BTreeMap::new();
+    let (mut results, interrupted) = (BTreeMap::new(), interrupted_attempts(history));
     for written in output.iter().filter(|written| written.fate == Fate::Committed) {
         if let Some(record) = written.index.and_then(|index| records.get(index))
             && let Some(input) = record.input.and_then(|id| inputs.get(&id))
@@ -129,7 +143,10 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
                 [other.min(record.attempt), other.max(record.attempt)].map(|index| attempts[index].began_at);
             // A consumer whose position is no longer in the log may start again from the beginning.
             let was_reset = history.has_lost(input.topic, Some(input.id.partition), Duration::ZERO, until);
-            let excuse = history.lost_offset((input.topic, input.id.partition), from, until);
+            // The first transaction may have its results, while the coordinator has lost the part with its offsets.
+            let excuse = history.lost_offset((input.topic, input.id.partition), from, until).or(interrupted
+                .contains_key(&other.min(record.attempt))
+                .then_some(Excuse::LostCoordinatorState));
             let violation =
                 format!("processed twice: {input:?} in transactions {other} and {}", record.attempt);
             verdict.judge(
@@ -179,6 +196,7 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
     for written in log.values().filter(|written| (pass.from..end).contains(&written.id.offset)) {
         let Written { topic_id, id, .. } = **written;
         if written.fate == Fate::Committed
+            && !written.is_lost
             && !read.contains(&id)
             && !history.may_be_removed(topic_id, id.partition, id.offset, at)
         {
@@ -230,12 +248,13 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     let results = all.iter().filter(|written| written.fate == Fate::Committed);
     let processed: BTreeSet<_> =
         results.filter_map(|written| transactions.records.get(written.index?)?.input).collect();
-    let excuses = excused_attempts(history, &all);
-    let touched: BTreeMap<_, _> = transactions
-        .records
-        .iter()
-        .filter_map(|record| Some((record.input?, *excuses.get(&record.attempt)?)))
-        .collect();
+    // The inputs that may have one more result than the log shows, and those whose offsets may be committed without their results.
+    let (unknown, interrupted) = (unknown_records(&all), interrupted_attempts(history));
+    let (mut touched, mut cut_off) = (BTreeMap::new(), BTreeSet::new());
+    for (index, record) in transactions.records.iter().enumerate() {
+        touched.extend(record.input.zip(unknown.get(&index).copied()));
+        cut_off.extend(record.input.filter(|_| interrupted.contains_key(&record.attempt)));
+    }
     let (starts, lost_state) =
         (starts(history), lost_state(TRANSACTIONS_TOPIC).or(lost_state(OFFSETS_TOPIC)));
     // The partitions in which a later input has a result, so that the processors have skipped an input and are not stuck before it.
@@ -246,6 +265,7 @@ fn check_end(history: &History, verdict: &mut Verdict) {
             passed.insert(partition);
             verdict.judge(Check::ExactlyOnce, excuse, None);
         } else if is_owed(history, &starts, input) {
+            excuse = excuse.or(cut_off.contains(&input.id).then_some(Excuse::LostCoordinatorState));
             excuse = excuse.or_else(|| excuse_skipped(history, input));
             let blocked = input.blocked_by(history, &firsts);
             let is_stuck = !passed.contains(&partition) || blocked == Some(Excuse::LostRecords);

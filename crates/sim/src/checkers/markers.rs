@@ -7,8 +7,7 @@ use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatch;
 
 use crate::history::{
-    ArchivedLog, Excuse, History, InputId, OFFSETS_TOPIC, OutputRecord, SendOutcome, TRANSACTIONS_TOPIC,
-    records_of,
+    ArchivedLog, Excuse, History, InputId, OutputRecord, SendOutcome, TRANSACTIONS_TOPIC, is_same, records_of,
 };
 
 /// The key of a commit marker: version 0, type 1.
@@ -23,7 +22,7 @@ pub(super) enum Fate {
     Committed,
     Aborted,
     Open,
-    /// The log no longer shows it: the record or its marker is lost, or its coordinator has lost the transaction.
+    /// No log shows it: its marker is lost, or its coordinator has lost the transaction before it had a marker.
     Unknown(Excuse),
 }
 
@@ -36,68 +35,112 @@ pub(super) struct Written {
     /// Its index in the history, if a program with transactions has sent it.
     pub(super) index: Option<usize>,
     pub(super) fate: Fate,
+    /// Whether a later leader has lacked it. If its marker was lost with it, its fate is still known.
+    pub(super) is_lost: bool,
 }
 
 /// Returns the records of all topics that have had these names. Those of a partition are in order, followed by its lost ones.
 pub(super) fn written(history: &History, topics: &[&'static str]) -> Vec<Written> {
-    let (mut all, interrupted) = (Vec::<Written>::new(), interrupted_attempts(history));
+    let (mut all, interrupted) = (Vec::new(), interrupted_attempts(history));
     for &topic in topics {
         for ((topic_id, partition), log) in history.archive.logs_of(topic) {
-            let (mut open, mut epochs) = (BTreeMap::<i64, Vec<usize>>::new(), BTreeMap::new());
-            let lost = history.archive.lost(topic_id, partition).filter(|batch| !batch.is_control());
-            for (batch, is_lost) in
-                log.batches.iter().map(|batch| (batch, false)).chain(lost.map(|batch| (batch, true)))
-            {
-                let header = batch.header();
-                let is_fenced =
-                    epochs.insert(header.producer_id, header.producer_epoch) > Some(header.producer_epoch);
-                for record in records_of(batch) {
-                    if batch.is_control() {
-                        let fate = if record.key.as_deref() == Some(COMMIT_KEY) {
-                            Fate::Committed
-                        } else {
-                            Fate::Aborted
-                        };
-                        for place in open.remove(&header.producer_id).unwrap_or_default() {
-                            all[place].end(fate, log, header.producer_id, record.offset);
-                        }
-                        continue;
-                    }
-                    let is_transactional = header.attributes.is_transactional();
-                    let index = OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
-                    let attempt =
-                        index.and_then(|index| history.transactions.records.get(index)).map(|of| of.attempt);
-                    let fate = if is_lost {
-                        Fate::Unknown(Excuse::LostRecords)
-                    } else if !is_transactional {
-                        Fate::Committed
-                    } else if attempt.is_some_and(|attempt| interrupted.contains(&attempt)) {
-                        Fate::Unknown(Excuse::LostCoordinatorState)
-                    } else if let Some(cause) = forgotten_at(log, batch)
-                        && is_fenced
-                        && history.transactions.rules.lacks_verification
-                    {
-                        // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
-                        Fate::Unknown(cause)
-                    } else {
-                        open.entry(header.producer_id).or_default().push(all.len());
-                        Fate::Open
-                    };
-                    all.push(Written {
-                        topic,
-                        topic_id,
-                        id: InputId::of_logged(partition, &record),
-                        index,
-                        fate,
-                    });
-                }
-            }
-            for (producer_id, places) in open {
-                places.into_iter().for_each(|place| all[place].end(Fate::Open, log, producer_id, i64::MAX));
+            let reader = LogReader { history, interrupted: &interrupted, topic, topic_id, partition, log };
+            all.extend(reader.read(&log.batches, false));
+            // A gap may hide a marker, so each piece of a lost log is read by itself.
+            let is_adjacent = |one: &RecordBatch, next: &RecordBatch| {
+                one.header().next_offset() == next.header().base_offset
+            };
+            for piece in log.losses.iter().flat_map(|loss| loss.batches.chunk_by(is_adjacent)) {
+                all.extend(reader.read(piece, true));
             }
         }
     }
     all
+}
+
+/// Reads the batches of one partition.
+struct LogReader<'a> {
+    history: &'a History,
+    /// The result of [`interrupted_attempts`].
+    interrupted: &'a BTreeMap<usize, Duration>,
+    topic: &'static str,
+    topic_id: Uuid,
+    partition: i32,
+    log: &'a ArchivedLog,
+}
+
+impl LogReader<'_> {
+    fn read(&self, batches: &[RecordBatch], is_lost: bool) -> Vec<Written> {
+        let Self { history, topic, topic_id, partition, log, .. } = *self;
+        let (mut all, mut epochs) = (Vec::<Written>::new(), BTreeMap::new());
+        // By producer id: the indices of the records that wait for a marker.
+        let mut open = BTreeMap::<i64, Vec<usize>>::new();
+        for batch in batches {
+            let header = batch.header();
+            let is_fenced =
+                epochs.insert(header.producer_id, header.producer_epoch) > Some(header.producer_epoch);
+            for record in records_of(batch) {
+                if batch.is_control() {
+                    let is_commit = record.key.as_deref() == Some(COMMIT_KEY);
+                    let fate = if is_commit { Fate::Committed } else { Fate::Aborted };
+                    for place in open.remove(&header.producer_id).unwrap_or_default() {
+                        all[place].fate = self.fate_of(&all[place], header.producer_id, record.offset, fate);
+                    }
+                    continue;
+                }
+                let is_transactional = header.attributes.is_transactional();
+                let index = OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
+                let fate = if is_lost && log.batch_at(record.offset).is_some_and(|kept| is_same(kept, batch))
+                {
+                    // Another replica has brought it back, perhaps without its marker.
+                    Fate::Unknown(Excuse::LostRecords)
+                } else if !is_transactional {
+                    Fate::Committed
+                } else if let Some(cause) = forgotten_at(log, batch)
+                    && is_fenced
+                    && history.transactions.rules.lacks_verification
+                {
+                    // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
+                    Fate::Unknown(cause)
+                } else {
+                    open.entry(header.producer_id).or_default().push(all.len());
+                    Fate::Open
+                };
+                let id = InputId::of_logged(partition, &record);
+                all.push(Written { topic, topic_id, id, index, fate, is_lost });
+            }
+        }
+        for (producer_id, places) in open {
+            for place in places {
+                all[place].fate = self.fate_of(&all[place], producer_id, i64::MAX, Fate::Open);
+            }
+        }
+        all
+    }
+
+    /// Returns `fate`, which the producer's next marker at `offset` gives to a record, unless that marker may not be the record's own.
+    fn fate_of(&self, written: &Written, producer_id: i64, offset: i64, fate: Fate) -> Fate {
+        let Self { history, interrupted, topic_id, partition, log, .. } = *self;
+        let is_later = |lost: &RecordBatch| {
+            lost.header().producer_id == producer_id && lost.header().base_offset > written.id.offset
+        };
+        let mut losses = log.losses.iter().map(|loss| &loss.batches);
+        let lacks_own_marker = if written.is_lost {
+            fate == Fate::Open
+        } else {
+            losses.any(|lost| lost[0].header().base_offset <= offset && lost.iter().any(is_later))
+        };
+        if lacks_own_marker {
+            return Fate::Unknown(Excuse::LostRecords);
+        }
+        // A marker is final, so a coordinator that loses its log afterwards changes nothing.
+        let record = written.index.and_then(|index| history.transactions.records.get(index));
+        let Some(lost_at) = record.and_then(|record| interrupted.get(&record.attempt)) else { return fate };
+        match history.committed_at(topic_id, partition, offset) {
+            Some(ended_at) if !written.is_lost && ended_at < *lost_at => fate,
+            _ => Fate::Unknown(Excuse::LostCoordinatorState),
+        }
+    }
 }
 
 /// Why the leader did not know the batch's producer when it appended the batch.
@@ -106,15 +149,14 @@ fn forgotten_at(log: &ArchivedLog, batch: &RecordBatch) -> Option<Excuse> {
     log.forgotten_producers.iter().find(|one| (one.producer_id, one.offset) == place).map(|one| one.cause)
 }
 
-/// The transactions whose result may have changed because a coordinator has lost its log.
+/// The transactions whose result may have changed because their coordinator has lost its log, each with the time of that loss.
 ///
 /// A commit shows that all earlier transactions with its transactional.id have their markers, and markers are final. So a loss touches
-/// the transactions from the last commit before it to the first commit after it.
-pub(super) fn interrupted_attempts(history: &History) -> BTreeSet<usize> {
-    let (attempts, mut interrupted) = (&history.transactions.attempts, BTreeSet::new());
-    for lost_at in
-        [TRANSACTIONS_TOPIC, OFFSETS_TOPIC].iter().flat_map(|topic| history.loss_times(topic, None))
-    {
+/// the transactions from the last commit before it until the first commit after it. It does not touch a program that starts later,
+/// because the coordinator has all of that program's state.
+pub(super) fn interrupted_attempts(history: &History) -> BTreeMap<usize, Duration> {
+    let (attempts, mut interrupted) = (&history.transactions.attempts, BTreeMap::new());
+    for lost_at in history.loss_times(TRANSACTIONS_TOPIC, None) {
         // An empty transaction is committed without the coordinator.
         let sent =
             history.transactions.records.iter().filter(|record| record.outcome != SendOutcome::Dropped);
@@ -128,10 +170,14 @@ pub(super) fn interrupted_attempts(history: &History) -> BTreeSet<usize> {
                 .clone()
                 .filter(is_commit)
                 .rfind(|index| attempts[*index].commit_called_at <= Some(lost_at));
-            let last = own.clone().filter(is_commit).find(|index| attempts[*index].began_at > lost_at);
-            interrupted.extend(
-                own.filter(|index| (first.unwrap_or(0)..=last.unwrap_or(usize::MAX)).contains(index)),
-            );
+            let end = own.clone().filter(is_commit).find(|index| attempts[*index].began_at > lost_at);
+            let between = own.filter(|index| (first.unwrap_or(0)..end.unwrap_or(usize::MAX)).contains(index));
+            for index in
+                between.filter(|index| history.instances[attempts[*index].instance].started_at <= lost_at)
+            {
+                let earliest = interrupted.entry(index).or_insert(lost_at);
+                *earliest = lost_at.min(*earliest);
+            }
         }
     }
     interrupted
@@ -142,7 +188,7 @@ pub(super) fn interrupted_attempts(history: &History) -> BTreeSet<usize> {
 pub(super) fn first_unknown(all: &[Written]) -> BTreeMap<(Uuid, i32), (i64, Excuse)> {
     let mut firsts = BTreeMap::new();
     for written in all {
-        if let Some(excuse) = written.excuse() {
+        if let Some(excuse) = written.excuse().or(written.is_lost.then_some(Excuse::LostRecords)) {
             let first = firsts.entry((written.topic_id, written.id.partition)).or_insert((i64::MAX, excuse));
             *first = (written.id.offset, excuse).min(*first);
         }
@@ -151,16 +197,6 @@ pub(super) fn first_unknown(all: &[Written]) -> BTreeMap<(Uuid, i32), (i64, Excu
 }
 
 impl Written {
-    /// Sets the result that a marker at `offset` gives to the record, unless its own marker may have been lost before that.
-    fn end(&mut self, fate: Fate, log: &ArchivedLog, producer_id: i64, offset: i64) {
-        let is_later = |lost: &RecordBatch| {
-            lost.header().producer_id == producer_id && lost.header().base_offset > self.id.offset
-        };
-        let mut losses = log.losses.iter().map(|loss| &loss.batches);
-        let is_cut = losses.any(|lost| lost[0].header().base_offset <= offset && lost.iter().any(is_later));
-        self.fate = if is_cut { Fate::Unknown(Excuse::LostRecords) } else { fate };
-    }
-
     pub(super) fn excuse(&self) -> Option<Excuse> {
         if let Fate::Unknown(excuse) = self.fate { Some(excuse) } else { None }
     }
@@ -203,6 +239,7 @@ impl Written {
         let mut leaders = history.leaders.iter().filter(|leader| leader.topic_id == self.topic_id);
         let is_wiped = history.cluster.wipes.last().is_some_and(|at| leaders.any(|leader| leader.at <= *at));
         !is_wiped
+            && !self.is_lost
             && !history.deleted.contains_key(&self.topic_id)
             && !history.may_be_removed(self.topic_id, self.id.partition, self.id.offset, Duration::MAX)
     }

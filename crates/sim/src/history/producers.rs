@@ -58,6 +58,8 @@ pub struct ProduceAttempt {
     pub partition: i32,
     /// The producer id of the batch.
     pub producer_id: i64,
+    /// The batch's epoch and its first sequence number.
+    pub sequence: (i16, i32),
     /// When the client read the response, and its code. Without a response, the request can take effect at any later time.
     pub response: Option<(Duration, ErrorCode)>,
 }

@@ -39,9 +39,17 @@ pub(super) fn note_request(
             let mut records = Vec::new();
             for batch in RecordBatches::new(batches).flatten() {
                 let decoded = batch.records(MAX_INFLATED).into_iter().flatten().flatten();
-                let (topic_id, producer_id) = (topic.topic_id, batch.header().producer_id);
-                let attempt =
-                    ProduceAttempt { at, topic_id, partition: data.index, producer_id, response: None };
+                let (topic_id, header) = (topic.topic_id, batch.header());
+                let (producer_id, sequence) =
+                    (header.producer_id, (header.producer_epoch, header.base_sequence));
+                let attempt = ProduceAttempt {
+                    at,
+                    topic_id,
+                    partition: data.index,
+                    producer_id,
+                    sequence,
+                    response: None,
+                };
                 records.extend(decoded.filter_map(|record| note_attempt(&record, attempt, history)));
             }
             count += records.len();
