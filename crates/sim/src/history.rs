@@ -202,11 +202,13 @@ pub struct Held {
 pub struct History {
     /// The errors that the proxy has put into responses.
     pub injected_errors: Vec<InjectedError>,
+    /// By machine: when its connections were closed, by either side.
+    pub disconnects: BTreeMap<u32, Vec<Duration>>,
     /// All batches that were ever committed.
     pub archive: Archive,
     /// The settings and faults of the cluster that decide what it promises.
     pub cluster: ClusterHistory,
-    /// All records that programs have passed to their producers.
+    /// All records that programs have passed to their producers, also in transactions.
     pub sent: BTreeMap<RecordId, Sent>,
     /// All records that consumers have received, in the order of reading.
     pub read: Vec<Read>,

@@ -15,7 +15,7 @@ use crate::faults::blocked;
 use crate::history::{Instance, ProgramError};
 use crate::network::MachineId;
 use crate::note;
-use crate::plan::{ProgramPlan, ms, secs};
+use crate::plan::{ProgramPlan, ms, producers, secs};
 use crate::process::Process;
 use crate::sim::{Phase, Sim};
 use crate::swarm::{Drawn, spread};
@@ -67,11 +67,14 @@ impl Program {
         let instances = &mut sim.history().instances;
         let (instance, name) = (instances.len(), format!("{}.{}", plan.name, instances.len()));
         let timeout_ms = plan.producer.number("transaction.timeout.ms");
+        let config = producers::parse(&plan.producer);
         instances.push(Instance {
             name: name.clone(),
             machine,
             started_at: sim.now(),
             transaction_timeout: timeout_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())),
+            retries: config.retries,
+            delivery_timeout: config.delivery_timeout,
             ..Instance::default()
         });
         Arc::new(Self {

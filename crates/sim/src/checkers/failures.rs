@@ -11,39 +11,44 @@ use milena::{ErrorCode, ErrorKind};
 use super::liveness::RECOVERY;
 use super::producers::{Conditions, LATENESS_MAX, on_the_wire};
 use super::verdict::{Check, Verdict};
-use crate::history::{Excuse, Failure, History, Outcome, ProducerHistory, Queued, Sent, TOPIC};
+use crate::history::{
+    Excuse, Failure, History, Outcome, OutputRecord, ProducerHistory, Queued, RecordId, Sent, TOPIC,
+};
 
 /// The time in which a healthy cluster acknowledges the largest burst.
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
-    for (client, conditions) in &Conditions::of_all(history) {
-        let machine = conditions.machine;
-        for (id, sent) in history.sent.iter().filter(|(id, _)| id.producer == *client) {
-            let (mut excuse, mut kind) = (None, None);
-            if let Some((at, Outcome::Failed(failure))) = &sent.outcome {
-                let failed = FailedRecord { history, client: *client, machine, sent, failure, at: *at };
-                if let Some(queued) = sent.queued {
-                    let violation = (!failed.has_reason(queued))
-                        .then(|| format!("failed without a reason: {id:?}: {sent:?}"));
-                    verdict.judge(Check::FailureReasons, None, violation);
-                }
-                if !is_self_inflicted(conditions, sent, failure) {
-                    kind = failed.avoidable_kind(conditions);
-                    excuse = kind.and_then(|_| failed.excuse());
-                }
+    let all_conditions = Conditions::of_all(history);
+    for (id, sent) in &history.sent {
+        let conditions = all_conditions.get(&id.producer);
+        let (mut excuse, mut kind) = (None, None);
+        if let Some((at, Outcome::Failed(failure))) = &sent.outcome {
+            let failed = FailedRecord { history, id: *id, sent, failure, at: *at };
+            if let Some(queued) = sent.queued {
+                let has_reason = match conditions {
+                    Some(conditions) => failed.has_reason_in_producer(queued, conditions.machine),
+                    None => failed.has_reason_in_transaction(queued),
+                };
+                let violation = (!has_reason).then(|| format!("failed without a reason: {id:?}: {sent:?}"));
+                verdict.judge(Check::FailureReasons, None, violation);
             }
-            if machine.promises.recovery_time.is_some() {
-                verdict.judge(Check::Delivery, excuse, kind.map(|kind| format!("{kind}: {id:?}: {sent:?}")));
+            if let Some(conditions) = conditions
+                && !is_self_inflicted(conditions, sent, failure)
+            {
+                kind = failed.avoidable_kind(conditions);
+                excuse = kind.and_then(|_| failed.excuse(conditions.machine));
             }
+        }
+        if conditions.is_some_and(|conditions| conditions.machine.promises.recovery_time.is_some()) {
+            verdict.judge(Check::Delivery, excuse, kind.map(|kind| format!("{kind}: {id:?}: {sent:?}")));
         }
     }
 }
 
 struct FailedRecord<'a> {
     history: &'a History,
-    client: u32,
-    machine: &'a ProducerHistory,
+    id: RecordId,
     sent: &'a Sent,
     failure: &'a Failure,
     /// When the program has seen the failure. That can be long after it happened.
@@ -51,20 +56,45 @@ struct FailedRecord<'a> {
 }
 
 impl FailedRecord<'_> {
-    fn has_reason(&self, queued: Queued) -> bool {
-        let Self { history, machine, sent, failure, at, .. } = *self;
+    fn has_reason_in_producer(&self, queued: Queued, machine: &ProducerHistory) -> bool {
+        if self.failure.kind == ErrorKind::Closed {
+            return machine.close_deadlines.get(&queued.client).is_some_and(|end| *end <= self.at);
+        }
+        self.has_reason(queued, TOPIC, machine.promises.retries, machine.promises.delivery_timeout)
+    }
+
+    /// A record may also fail with its transaction or its producer. Whatever has ended those is judged by itself: another record here, and
+    /// an error of the program in `program_errors`.
+    fn has_reason_in_transaction(&self, queued: Queued) -> bool {
+        let instance = &self.history.instances[queued.client as usize];
+        let records = &self.history.transactions.records;
+        let OutputRecord { attempt, topic, .. } = records[self.id.number as usize];
+        // A transaction cannot start a new sequence, so a failed batch makes the leader refuse those behind it.
+        let is_gap = |failure: &Failure| failure.code == Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        let follows_failure = self.history.sent_by(self.id.producer).any(|other| {
+            let Some((other, (_, Outcome::Failed(failure)))) = other.queued.zip(other.outcome.as_ref())
+            else {
+                return false;
+            };
+            records[other.order as usize].attempt == attempt && !is_gap(failure)
+        });
+        self.failure.is_fatal
+            || matches!(self.failure.kind, ErrorKind::Aborted | ErrorKind::Closed)
+            || (is_gap(self.failure) && follows_failure)
+            || self.has_reason(queued, topic, instance.retries, instance.delivery_timeout)
+    }
+
+    fn has_reason(&self, queued: Queued, topic: &str, retries: u32, delivery_timeout: Duration) -> bool {
+        let Self { history, id, sent, failure, at } = *self;
         // An attempt is not seen on the wire if its connection ends before the request is written completely.
-        let disconnects =
-            machine.disconnects.iter().filter(|end| (queued.at..=at + LATENESS_MAX).contains(*end));
-        let has_no_retries = sent.attempts.len() + disconnects.count() > machine.promises.retries as usize;
+        let disconnects = history.disconnects.get(&id.producer).into_iter().flatten();
+        let disconnects = disconnects.filter(|end| (queued.at..=at + LATENESS_MAX).contains(*end));
+        let has_no_retries = sent.attempts.len() + disconnects.count() > retries as usize;
         // It may have come with another batch or with another API, and have failed the whole producer or the whole topic.
         let mut permanent =
-            history.injected_into(self.client, Duration::ZERO, at).filter(|error| !error.code.is_retriable());
+            history.injected_into(id.producer, Duration::ZERO, at).filter(|error| !error.code.is_retriable());
         match (failure.kind, failure.code) {
-            (ErrorKind::Timeout, None) => self.has_reached_deadline(queued),
-            (ErrorKind::Closed, None) => {
-                machine.close_deadlines.get(&queued.client).is_some_and(|end| *end <= at)
-            }
+            (ErrorKind::Timeout, None) => self.has_reached_deadline(queued, delivery_timeout),
             (ErrorKind::Unreachable, None) => has_no_retries,
             (ErrorKind::UnknownPartition, None) => self.has_lost_its_partition(),
             (ErrorKind::Unsupported, None) => {
@@ -77,15 +107,15 @@ impl FailedRecord<'_> {
             (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
                 sent.has_response(code)
                     && (!history.forgotten_during(sent).is_empty()
-                        || history.has_lost(TOPIC, failure.partition, queued.at, at))
+                        || history.has_lost(topic, failure.partition, queued.at, at))
             }
             (_, Some(code)) => sent.has_response(code),
         }
     }
 
     /// delivery.timeout.ms counts for a batch, from its first record on. That record has timed out too, after this one was queued.
-    fn has_reached_deadline(&self, queued: Queued) -> bool {
-        self.history.sent_by(self.client).any(|first| {
+    fn has_reached_deadline(&self, queued: Queued, delivery_timeout: Duration) -> bool {
+        self.history.sent_by(self.id.producer).any(|first| {
             let may_share_batch = match &first.outcome {
                 Some((at, Outcome::Failed(failure))) => {
                     *at >= queued.at
@@ -98,7 +128,7 @@ impl FailedRecord<'_> {
                 && first
                     .queued
                     .is_some_and(|first| first.client == queued.client && first.order <= queued.order)
-                && first.at + self.machine.promises.delivery_timeout <= self.at + LATENESS_MAX
+                && first.at + delivery_timeout <= self.at + LATENESS_MAX
         })
     }
 
@@ -114,7 +144,7 @@ impl FailedRecord<'_> {
     /// The kind of the violation, if the cluster has worked for long enough to take the record.
     fn avoidable_kind(&self, conditions: &Conditions<'_>) -> Option<&'static str> {
         let Self { history, sent, failure, .. } = *self;
-        let ProducerHistory { promises, world, .. } = self.machine;
+        let ProducerHistory { promises, world, .. } = conditions.machine;
         let is_timeout = failure.kind == ErrorKind::Timeout;
         if conditions.is_undisturbed && (!is_timeout || promises.time_to_deliver >= HEALTHY_DELIVERY) {
             return Some("failed without a fault");
@@ -128,9 +158,9 @@ impl FailedRecord<'_> {
         is_late.then_some("failed though all was well")
     }
 
-    fn excuse(&self) -> Option<Excuse> {
+    fn excuse(&self, machine: &ProducerHistory) -> Option<Excuse> {
         // A batch that is too large is sent again until it expires, and the batches behind it wait for it.
-        if self.machine.oversized_requests.iter().any(|at| (self.sent.at..=self.at).contains(at)) {
+        if machine.oversized_requests.iter().any(|at| (self.sent.at..=self.at).contains(at)) {
             return Some(Excuse::RequestTooLarge);
         }
         self.has_lost_its_partition().then_some(Excuse::TopicRecreated)

@@ -56,6 +56,7 @@ fn fail_last(history: &mut History, at: u64, maybe_written: bool) {
         code: None,
         partition: Some(0),
         is_retriable: true,
+        is_fatal: false,
         maybe_written,
         text: String::new(),
     };

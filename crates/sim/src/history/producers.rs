@@ -69,7 +69,7 @@ pub struct ProduceAttempt {
 pub struct Queued {
     /// The time since the start of the run.
     pub at: Duration,
-    /// How many producers the machine had built before this one.
+    /// How many producers the machine had built before this one. In a transaction, it is the index of the program's instance.
     pub client: u32,
     /// How many records the machine had queued before this one.
     pub order: u64,
@@ -100,6 +100,8 @@ pub struct Failure {
     pub partition: Option<i32>,
     /// Whether the record itself is not the cause.
     pub is_retriable: bool,
+    /// Whether the producer has failed for good.
+    pub is_fatal: bool,
     /// Whether the record may be in the log.
     pub maybe_written: bool,
     /// The text.
@@ -113,6 +115,7 @@ impl From<&Error> for Failure {
             code: error.code(),
             partition: error.partition(),
             is_retriable: error.is_retriable(),
+            is_fatal: error.is_fatal(),
             maybe_written: error.maybe_written(),
             text: error.to_string(),
         }
@@ -198,8 +201,6 @@ pub struct ProducerHistory {
     pub freezes: Vec<RangeInclusive<Duration>>,
     /// From when on each of its producers may give up its records, because the program has closed it.
     pub close_deadlines: BTreeMap<u32, Duration>,
-    /// When its connections were closed, by either side.
-    pub disconnects: Vec<Duration>,
     /// When a proxy or a broker has closed a connection because a request was too large.
     pub oversized_requests: Vec<Duration>,
     /// The calls that ended late.

@@ -36,6 +36,10 @@ pub struct Instance {
     pub started_at: Duration,
     /// Its transaction.timeout.ms, if that is not the default.
     pub transaction_timeout: Option<Duration>,
+    /// Its `retries`.
+    pub retries: u32,
+    /// Its `delivery.timeout.ms`.
+    pub delivery_timeout: Duration,
     /// When its transactional producer was built.
     pub initialized_at: Option<Duration>,
     /// When it ended or crashed.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::RecordId;
 use super::programs::InputId;
 
 /// A transaction.
@@ -33,11 +34,14 @@ pub enum SendOutcome {
     Failed,
 }
 
-/// A record that a program has sent in a transaction. Its value starts with its index in [`TransactionHistory::records`].
+/// A record that a program has sent in a transaction. Its value starts with a [`RecordId`], whose number is its index in
+/// [`TransactionHistory::records`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutputRecord {
     /// The index of its transaction in [`TransactionHistory::attempts`].
     pub attempt: usize,
+    /// The topic to which it was sent.
+    pub topic: &'static str,
     /// The input whose result it is.
     pub input: Option<InputId>,
     /// The hash of its content.
@@ -49,8 +53,7 @@ pub struct OutputRecord {
 impl OutputRecord {
     /// Returns the index that a value starts with.
     pub(crate) fn index_in(value: Option<&[u8]>) -> Option<usize> {
-        let digits = value?.split(|byte| *byte == b' ').next()?;
-        std::str::from_utf8(digits).ok()?.parse().ok()
+        usize::try_from(RecordId::parse(value?)?.number).ok()
     }
 }
 

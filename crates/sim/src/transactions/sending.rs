@@ -6,7 +6,10 @@ use milena::consumer::GroupControl;
 use milena::producer::{TransactBatch, Transaction};
 use milena::{Delivery, Record, Result};
 
-use crate::history::{InputId, OutputRecord, SendOutcome, TransactionAttempt, content_hash};
+use crate::history::{
+    Failure, InputId, Outcome, OutputRecord, Queued, RecordId, SendOutcome, Sent, TransactionAttempt,
+    content_hash,
+};
 use crate::plan::{OWN_BATCH_BYTES_MAX, TransactionPlan, ms};
 use crate::process;
 use crate::supervisor::Program;
@@ -69,14 +72,23 @@ impl<'a> Attempt<'a> {
     }
 
     /// Sends a record. After a dropped `send`, it sends another one in its place.
-    pub(super) async fn send(self, sink: Sink<'_>, topic: &str, input: Option<InputId>) -> Result<()> {
+    pub(super) async fn send(
+        self,
+        sink: Sink<'_>,
+        topic: &'static str,
+        input: Option<InputId>,
+    ) -> Result<()> {
         let program = self.program;
         loop {
             let index = program.sim.history().transactions.records.len();
-            let (key, value) = self.content(index);
+            let machine = program.sim.history().instances[program.instance].machine;
+            let id = RecordId { producer: machine, number: index as u64 };
+            let (key, value) = self.content(id);
             let digest = content_hash(key.as_deref().map(str::as_bytes), Some(value.as_bytes()), []);
-            let output = OutputRecord { attempt: self.index, input, digest, outcome: SendOutcome::Dropped };
+            let output =
+                OutputRecord { attempt: self.index, topic, input, digest, outcome: SendOutcome::Dropped };
             program.sim.history().transactions.records.push(output);
+            program.sim.history().sent.insert(id, Sent { at: program.sim.now(), ..Sent::default() });
             let mut record = Record::to(topic).maybe_key(key.as_ref()).value(&value);
             if program.does("records-fail", 60) {
                 record.partition = Some(99);
@@ -92,8 +104,11 @@ impl<'a> Attempt<'a> {
             program.note(format_args!("sends record {index} for {input:?}: {:?}", result.as_ref().err()));
             let outcome = if result.is_ok() { SendOutcome::Queued } else { SendOutcome::Failed };
             program.sim.history().transactions.records[index].outcome = outcome;
-            if let Some(delivery) = result?.filter(|_| program.has("deliveries-in-second-task")) {
-                process::spawn(note_delivery(Arc::clone(program), index, delivery));
+            let delivery = result?;
+            let queued = Queued { at: program.sim.now(), client: program.instance as u32, order: id.number };
+            program.sim.history().sent.entry(id).or_default().queued = Some(queued);
+            if let Some(delivery) = delivery.filter(|_| program.has("deliveries-in-second-task")) {
+                process::spawn(note_delivery(Arc::clone(program), id, delivery));
             }
             if program.does("slow-sends", 4) {
                 program.pause(ms(20)).await;
@@ -103,25 +118,31 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns the key and the value of a record. A few are too large for their topic, or lack the key that compaction needs.
-    fn content(self, index: usize) -> (Option<String>, String) {
+    fn content(self, id: RecordId) -> (Option<String>, String) {
         let program = self.program;
         let size =
             if program.does("records-fail", 60) { OWN_BATCH_BYTES_MAX } else { program.chance().index(40) };
         let needs_key = program.sim.plan.transactions.as_ref().is_some_and(TransactionPlan::is_compacted);
         let has_key =
             if needs_key { !program.does("records-fail", 60) } else { program.chance().percent(60) };
-        (has_key.then(|| format!("key-{}", index % 23)), format!("{index} {}", "x".repeat(size)))
+        (has_key.then(|| format!("key-{}", id.number % 23)), format!("{id}{}", "x".repeat(size)))
     }
 }
 
-async fn note_delivery(program: Arc<Program>, index: usize, delivery: Delivery) {
-    let outcome = match delivery.await {
+async fn note_delivery(program: Arc<Program>, id: RecordId, delivery: Delivery) {
+    let result = delivery.await;
+    let history = &mut *program.sim.history();
+    let outcome = match result {
         Ok(placed) => placed
             .offset
             .map_or(SendOutcome::Queued, |offset| SendOutcome::Delivered(placed.partition, offset)),
-        Err(_) => SendOutcome::Failed,
+        Err(error) => {
+            let failure = Outcome::Failed(Failure::from(&error));
+            history.sent.entry(id).or_default().outcome = Some((program.sim.now(), failure));
+            SendOutcome::Failed
+        }
     };
-    if let Some(record) = program.sim.history().transactions.records.get_mut(index) {
+    if let Some(record) = history.transactions.records.get_mut(id.number as usize) {
         record.outcome = outcome;
     }
 }

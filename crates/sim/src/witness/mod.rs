@@ -63,9 +63,7 @@ impl Witness {
 
     /// Notes that the client has closed a connection, also if the broker had closed it first.
     pub(crate) fn disconnect(&self) {
-        if let Some(machine) = self.sim.history().producers.get_mut(&self.client) {
-            machine.disconnects.push(self.sim.now());
-        }
+        self.sim.history().disconnects.entry(self.client).or_default().push(self.sim.now());
     }
 
     /// Handles a frame that the client sends, with its length prefix. `closed_at` is when the broker's close has arrived.

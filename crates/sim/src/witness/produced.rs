@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use milena_protocol::Uuid;
 use milena_protocol::messages::{ProduceRequest, ProduceResponse};
 use milena_protocol::records::{Record, RecordBatches};
 
@@ -15,6 +16,8 @@ const NOTICE_TIME: Duration = Duration::from_millis(200);
 
 /// The records of a partition in a request, each with the index of this attempt.
 pub(super) struct Carried {
+    /// A request has either the name or the id of its topic.
+    topic: (String, Uuid),
     partition: i32,
     records: Vec<(RecordId, usize)>,
 }
@@ -28,7 +31,7 @@ pub(super) fn note_request(
     history: &mut History,
 ) -> Vec<Carried> {
     let mut carried = Vec::new();
-    if !history.producers.contains_key(&client) {
+    if history.sent_by(client).next().is_none() {
         return carried;
     }
     let (mut count, mut largest_batch) = (0, 0);
@@ -54,12 +57,17 @@ pub(super) fn note_request(
             }
             count += records.len();
             largest_batch = largest_batch.max(if records.len() > 1 { bytes } else { 0 });
-            carried.push(Carried { partition: data.index, records });
+            carried.push(Carried {
+                topic: (topic.name.clone(), topic.topic_id),
+                partition: data.index,
+                records,
+            });
         }
     }
-    let machine = history.producers.entry(client).or_default();
-    machine.largest_batch = machine.largest_batch.max(largest_batch);
-    machine.largest_request = machine.largest_request.max(if count > 1 { size } else { 0 });
+    if let Some(machine) = history.producers.get_mut(&client) {
+        machine.largest_batch = machine.largest_batch.max(largest_batch);
+        machine.largest_request = machine.largest_request.max(if count > 1 { size } else { 0 });
+    }
     carried
 }
 
@@ -89,11 +97,12 @@ pub(super) fn note_response(
     at: Duration,
     history: &mut History,
 ) {
-    // The producers use only one topic.
-    for outcome in response.responses.iter().flat_map(|topic| &topic.partition_responses) {
-        for (id, index) in
-            carried.iter().filter(|one| one.partition == outcome.index).flat_map(|one| &one.records)
-        {
+    for Carried { topic: (name, topic_id), partition, records } in carried {
+        let topics =
+            response.responses.iter().filter(|topic| topic.name == *name && topic.topic_id == *topic_id);
+        let mut outcomes = topics.flat_map(|topic| &topic.partition_responses);
+        let Some(outcome) = outcomes.find(|outcome| outcome.index == *partition) else { continue };
+        for (id, index) in records {
             if let Some(sent) = history.sent.get_mut(id) {
                 sent.attempts[*index].response = Some((at, outcome.error_code));
             }
