@@ -136,6 +136,8 @@ impl<'a> Track<'a> {
                 }
             }
             Step::OutOfRange(_) => self.ownership.has_jumped = true,
+            // The consumer may be looking up its start in a new topic.
+            Step::Listed { .. } if self.is_recreated => self.ownership.has_jumped = true,
             Step::EpochEnd(end) => {
                 let (topic, partition) = event.partition;
                 self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end)
@@ -258,7 +260,7 @@ impl<'a> Track<'a> {
 
     /// Whether the position has only moved forward.
     fn is_steady(&self) -> bool {
-        !self.ownership.has_jumped && !self.is_recreated
+        !self.ownership.has_jumped
     }
 
     /// The steps of this track in a range of the history.

@@ -7,7 +7,10 @@ use milena_protocol::messages::{TransactionLogKey, TransactionLogValue};
 use milena_protocol::{ApiKey, Decoder, Message};
 
 use super::verdict::{Check, Verdict};
-use crate::history::{Excuse, History, Instance, OFFSETS_TOPIC, ProgramError, TRANSACTIONS_TOPIC};
+use crate::history::{
+    Excuse, History, Instance, OFFSETS_TOPIC, ProgramError, SendOutcome, TRANSACTIONS_TOPIC,
+    TransactionHistory,
+};
 
 /// A producer repeats its first InitProducerId only after this time (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
@@ -94,7 +97,7 @@ fn excuse(
     let needs_last_epoch = matches!(own.raised_from[..], [.., before, last] if before == last)
         || may_time_out_early(history, own);
     // The client has read a response to such an InitProducerId, but cannot know what the coordinator has done.
-    let mut injected = history.injected_into(own.machine, own.started_at, *at);
+    let mut injected = history.injected_into(own.machine, last_sound_at(history, own, *at), *at);
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => None,
         _ if injected.any(|of| {
@@ -118,6 +121,19 @@ fn excuse(
         // The coordinator gives out epochs again that the partitions have seen already.
         _ => history.lost_state(TRANSACTIONS_TOPIC, Duration::ZERO, *at),
     }
+}
+
+/// The begin of the program's last transaction that has written records and was committed before `at`, or else the program's start. An
+/// error that the proxy has injected before then has had its effect.
+fn last_sound_at(history: &History, own: &Instance, at: Duration) -> Duration {
+    let TransactionHistory { attempts, records, .. } = &history.transactions;
+    let with_records = records.iter().filter(|record| record.outcome != SendOutcome::Dropped);
+    let committed = with_records.map(|record| &attempts[record.attempt]).filter(|attempt| {
+        attempt.is_committed == Some(true)
+            && attempt.commit_called_at < Some(at)
+            && history.instances[attempt.instance].name == own.name
+    });
+    committed.map(|attempt| attempt.began_at).max().unwrap_or(own.started_at)
 }
 
 /// Whether a jump of a clock may let the coordinator abort a transaction before the producer does.
