@@ -236,9 +236,12 @@ impl Plan {
 
     /// Makes room for the rebalances of a group.
     fn add_group(&mut self) {
-        self.partitions = self
-            .swarm
-            .pick("group-partitions", if self.swarm.is_large_world() { &[2, 3, 5, 5] } else { &[2, 3] });
+        let counts: &[i32] = match (self.swarm.has_crowded_group(), self.swarm.is_large_world()) {
+            (true, _) => &[7],
+            (false, true) => &[2, 3, 5, 5],
+            (false, false) => &[2, 3],
+        };
+        self.partitions = self.swarm.pick("group-partitions", counts);
         self.partitions_max = self.partitions;
         self.faults_for += secs(if self.swarm.is_large_world() { 10 } else { 6 });
     }

@@ -166,6 +166,13 @@ impl Swarm {
         self.has("large-world", 20)
     }
 
+    /// Whether a consumer group has many members with unequal subscriptions to many partitions. Only there must a sticky assignor move a
+    /// partition more than once.
+    #[must_use]
+    pub fn has_crowded_group(&self) -> bool {
+        self.has("crowded-group", 8)
+    }
+
     /// Whether a choice is on, if that does not depend on the seed.
     fn is_fixed(&self, name: &str) -> Option<bool> {
         let is_drawn =

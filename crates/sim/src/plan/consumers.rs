@@ -166,6 +166,9 @@ pub struct ConsumersPlan {
 /// The subscriptions in a run with two topics.
 pub(crate) const SUBSCRIPTIONS: [&[&str]; 3] = [&[super::TOPIC, SIDE_TOPIC], &[super::TOPIC], &[SIDE_TOPIC]];
 
+/// The first subscriptions of a crowded group, as indices of those. One member connects two groups that are otherwise independent.
+const CROWD: [usize; 6] = [1, 1, 2, 2, 2, 0];
+
 impl ConsumersPlan {
     /// Draws standalone consumers or a group. `may_grow` is whether the topic can get more partitions.
     pub(crate) fn draw(swarm: &Swarm, is_group: bool, has_faults: bool, may_grow: bool) -> Self {
@@ -173,23 +176,32 @@ impl ConsumersPlan {
         let has_habits = swarm.has("habits", if is_group { 95 } else { 60 });
         let habits = habits.filter(|(_, name, percent)| has_habits && swarm.has(name, *percent));
         let has_backlog = swarm.has("backlog", 4);
-        let has_side_topic = has_backlog || swarm.has("side-topic", if is_group { 25 } else { 8 });
+        let is_crowded = is_group && swarm.has_crowded_group();
+        let side_counts: &[i32] = if is_crowded { &[19, 21] } else { &[2, 2, 3, 3, 4, 7, 21] };
+        let has_side_topic =
+            has_backlog || is_crowded || swarm.has("side-topic", if is_group { 25 } else { 8 });
         let side_topic = has_side_topic.then(|| SideTopic {
-            partitions: swarm.pick("side-topic-partitions", &[2, 2, 3, 3, 4, 7, 21]),
+            partitions: swarm.pick("side-topic-partitions", side_counts),
             is_busy: has_backlog || swarm.has("busy-partition", 25),
         });
         let mut plan = Self {
-            coordinator: is_group.then(|| CoordinatorPlan::draw(swarm)),
+            coordinator: is_group.then(|| CoordinatorPlan::draw(swarm, is_crowded)),
             habits: habits.map(|(habit, ..)| *habit).collect(),
             side_topic,
             has_backlog,
             ..Self::default()
         };
-        let counts: &[u32] =
-            if swarm.is_large_world() { &[1, 2, 3, 3, 4, 4, 5] } else { &[1, 2, 2, 2, 3, 3] };
+        let counts: &[u32] = match (is_crowded, swarm.is_large_world()) {
+            (true, _) => &[CROWD.len() as u32],
+            (false, true) => &[1, 2, 3, 3, 4, 4, 5],
+            (false, false) => &[1, 2, 2, 2, 3, 3],
+        };
         let count = if is_group { swarm.pick("members", counts) } else { 1 };
         for index in 0..count {
             let mut machine = plan.draw_machine(swarm, index);
+            if is_crowded {
+                machine.topics = SUBSCRIPTIONS[CROWD[index as usize]];
+            }
             let settings = &mut machine.settings;
             let mut recovery_time = match &plan.coordinator {
                 Some(coordinator) => coordinator.recovery_time(settings),

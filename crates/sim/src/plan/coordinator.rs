@@ -65,7 +65,8 @@ pub struct CoordinatorPlan {
 }
 
 impl CoordinatorPlan {
-    pub(crate) fn draw(swarm: &Swarm) -> Self {
+    /// A group that `is_crowded` uses one of the sticky assignors.
+    pub(crate) fn draw(swarm: &Swarm, is_crowded: bool) -> Self {
         use Protocols::{Classic, Consumer, Mixed};
         let mut settings = Drawn::default();
         for (name, value) in QUICK_DEFAULTS {
@@ -74,6 +75,10 @@ impl CoordinatorPlan {
         settings.extend(swarm.settings("coordinator", BROKER_SETTINGS));
         if swarm.has("stateful-members", 10) {
             return Self { settings, protocols: Classic, assignor: "cooperative-sticky", is_stateful: true };
+        }
+        if is_crowded {
+            let assignor = swarm.pick("assignor", &["sticky", "cooperative-sticky"]);
+            return Self { settings, protocols: Classic, assignor, is_stateful: false };
         }
         let protocols = swarm.pick("protocols", &[Classic, Classic, Consumer, Consumer, Mixed]);
         let assignor = match swarm.pick("assignor", &[ASSIGNORS, &["cooperative-sticky"]].concat()) {

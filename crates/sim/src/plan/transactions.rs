@@ -138,7 +138,7 @@ impl TransactionPlan {
             writers: writers.collect(),
             broker,
             first_epoch: swarm.pick("first-epoch", &[0, 0, 32_760, 32_764, 32_765, 32_766]),
-            coordinator: CoordinatorPlan::draw(swarm),
+            coordinator: CoordinatorPlan::draw(swarm, false),
             output: swarm.settings(OUTPUT, OUTPUT_SETTINGS),
             processors: Vec::new(),
             readers: Vec::new(),
