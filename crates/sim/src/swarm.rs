@@ -41,7 +41,15 @@ const THEMES: [(&str, &[&str]); 8] = [
     ),
     (
         "addresses",
-        &["stale-metadata", "isolation", "reassignment", "wire/moved", "wire/swapped", "wire/silent"],
+        &[
+            "stale-metadata",
+            "isolation",
+            "reassignment",
+            "wire/moved",
+            "wire/swapped",
+            "wire/silent",
+            "other-cluster",
+        ],
     ),
     (
         "new-topics",

@@ -28,6 +28,19 @@ impl Plan {
         usize::try_from(limit).ok().filter(|_| self.swarm.has("link/size-limit", 8))
     }
 
+    /// Whether one of a client's bootstrap addresses may be given to another cluster. The client must then stay with its own cluster, if it
+    /// is a producer that checks the cluster id, has other addresses, and has no earlier producer still running in its process.
+    #[must_use]
+    pub fn may_meet_other_cluster(&self, client: u32) -> bool {
+        let Some(producer) = self.producers.get(client as usize) else { return false };
+        self.has_faults
+            && self.brokers.len() > 1
+            && producer.config.client.cluster_check
+            && producer.config.client.rebootstrap
+            && !producer.habits.rebuilds
+            && self.swarm.has("wire/other-cluster", 8)
+    }
+
     /// Whether a client keeps its bad link after the faults are healed. Only producers do, because the run waits for all readers.
     #[must_use]
     pub fn has_lasting_link(&self, client: u32) -> bool {

@@ -15,6 +15,8 @@ use crate::sim::{Phase, Sim, broker_named};
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Route {
     To(i32),
+    /// To this broker, which the proxy makes look like one of another cluster.
+    OtherCluster(i32),
     Refused,
     Silent,
 }
@@ -29,17 +31,20 @@ enum Change {
     Swapped(Duration, i32),
     /// For this time, the broker's name is unknown.
     Unknown(Duration),
+    /// Its connections fall silent. Until the faults end, its name leads to another cluster.
+    TakenOver,
 }
 
 /// The schedule of the changes. It is the same for all processes of a run.
 pub(super) struct Addresses {
     sim: Arc<Sim>,
+    client: u32,
     /// The time, the broker and the change, sorted by time.
     changes: Vec<(Duration, i32, Change)>,
 }
 
 impl Addresses {
-    pub(super) fn draw(sim: &Arc<Sim>) -> Self {
+    pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Self {
         let (plan, mut changes) = (&sim.plan, Vec::new());
         for (kind, name) in
             ["wire/moved", "wire/silent", "wire/swapped", "wire/unknown-name"].into_iter().enumerate()
@@ -64,8 +69,13 @@ impl Addresses {
                 changes.push((at, broker, kinds[kind]));
             }
         }
+        if plan.may_meet_other_cluster(client) {
+            let mut chance = plan.swarm.chance("wire/other-cluster/schedule");
+            let at = chance.time(Duration::ZERO, plan.faults_for / 2);
+            changes.push((at, chance.pick(&plan.brokers), Change::TakenOver));
+        }
         changes.sort_by_key(|(at, ..)| *at);
-        Self { sim: Arc::clone(sim), changes }
+        Self { sim: Arc::clone(sim), client, changes }
     }
 
     /// The changes of a broker so far, with the time since each one.
@@ -93,6 +103,9 @@ impl Addresses {
     pub(super) fn route(&self, address: IpAddr) -> Route {
         let IpAddr::V4(address) = address else { return Route::Refused };
         let [_, _, moves, broker] = address.octets();
+        if self.is_taken_over(broker.into()) {
+            return Route::OtherCluster(broker.into());
+        }
         let swapped = self.past(broker.into()).find_map(|(since, change)| match change {
             Change::Swapped(lasts, other) if since < lasts && self.sim.phase() == Phase::Running => {
                 Some(Route::To(other))
@@ -105,10 +118,22 @@ impl Addresses {
             .unwrap_or(Route::To(broker.into()))
     }
 
+    /// A producer that has queued no record may not know its cluster yet, and would be right to use the first one that answers.
+    fn is_taken_over(&self, broker: i32) -> bool {
+        if self.sim.phase() != Phase::Running
+            || !self.past(broker).any(|(_, change)| matches!(change, Change::TakenOver))
+        {
+            return false;
+        }
+        let history = self.sim.history();
+        let mut queued = history.sent_by(self.client).filter_map(|sent| sent.queued);
+        queued.any(|queued| queued.client + 1 == history.producers[&self.client].clients)
+    }
+
     /// Completes when a connection to `broker` that is opened now falls silent.
     pub(super) async fn wait_for_silence(&self, broker: i32) {
         let silencing = self.changes.iter().filter(|(_, id, change)| {
-            *id == broker && matches!(change, Change::Moved(_) | Change::Forgotten)
+            *id == broker && matches!(change, Change::Moved(_) | Change::Forgotten | Change::TakenOver)
         });
         match silencing.map(|(at, ..)| at.saturating_sub(self.sim.now())).find(|rest| !rest.is_zero()) {
             Some(rest) => sleep(rest).await,

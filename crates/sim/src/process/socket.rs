@@ -43,7 +43,7 @@ impl Sockets {
         Arc::new(Self {
             sim: Arc::clone(sim),
             machine: MachineId::Client(id),
-            addresses: Addresses::draw(sim),
+            addresses: Addresses::draw(sim, id),
             link: Link::draw(sim, id),
             proxy: Proxy::draw(sim, id),
             witness: Mutex::new(Witness::new(Arc::clone(sim), id)),
@@ -57,8 +57,9 @@ impl Sockets {
 
     pub(super) async fn connect(self: Arc<Self>, address: SocketAddr) -> io::Result<Box<dyn Socket>> {
         self.link.update_distance();
-        let broker = match self.addresses.route(address.ip()) {
-            Route::To(broker) => broker,
+        let (broker, is_of_other_cluster) = match self.addresses.route(address.ip()) {
+            Route::To(broker) => (broker, false),
+            Route::OtherCluster(broker) => (broker, true),
             Route::Refused => return Err(io::ErrorKind::ConnectionRefused.into()),
             Route::Silent => pending().await,
         };
@@ -72,7 +73,8 @@ impl Sockets {
             ConnectionId(opened.len() as u64)
         };
         self.witness.lock().connect(id, broker);
-        tokio::spawn(Arc::clone(&self).carry(Arc::clone(&buffers), stream, broker));
+        let proxy = ProxyConnection::new(&self.proxy, broker, is_of_other_cluster);
+        tokio::spawn(Arc::clone(&self).carry(Arc::clone(&buffers), stream, proxy, broker));
         Ok(Box::new(ClientSocket {
             sockets: self,
             id,
@@ -100,8 +102,13 @@ impl Sockets {
     }
 
     /// Moves the frames of a connection until one side has closed it, or until it falls silent.
-    async fn carry(self: Arc<Self>, buffers: Arc<Mutex<Buffers>>, stream: SimStream, broker: i32) {
-        let proxy = ProxyConnection::new(&self.proxy, broker);
+    async fn carry(
+        self: Arc<Self>,
+        buffers: Arc<Mutex<Buffers>>,
+        stream: SimStream,
+        proxy: ProxyConnection,
+        broker: i32,
+    ) {
         let end = tokio::select! {
             biased;
             end = self.carry_requests(&buffers, stream.clone(), &proxy, broker) => end,

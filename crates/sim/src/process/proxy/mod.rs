@@ -1,6 +1,8 @@
 //! [`Proxy`]: faults for single requests and responses of a process. They end when the faults are healed.
 
 mod errors;
+mod other_cluster;
+mod stale_metadata;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -17,6 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use self::errors::{Codes, PassedWork};
+use self::stale_metadata::{Question, StaleMetadata};
 use self::versions::OlderVersions;
 use crate::chance::Chance;
 use crate::history::InjectedError;
@@ -61,6 +64,9 @@ const LOST_JOINS: &str = "wire/lost-joins";
 /// Closes a connection at a large response.
 const RESPONSE_LIMIT: &str = "wire/response-limit";
 
+/// Answers some Metadata requests with old responses.
+const STALE_METADATA: &str = "wire/stale-metadata";
+
 fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
     FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.swarm.has(name, 8))
 }
@@ -69,6 +75,10 @@ fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
 enum Change {
     Replace(Bytes),
     LowerVersions(i16),
+    /// It passes, and may be replayed later.
+    Remember(Question),
+    /// It becomes a Metadata response of another cluster, in this version.
+    OfOtherCluster(i16),
     Delay(Duration),
     Lose,
 }
@@ -88,6 +98,7 @@ pub(super) struct Proxy {
     passed: Mutex<PassedWork>,
     /// Whether the process can miss a rebalance while its heartbeats arrive.
     loses_joins: bool,
+    stale_metadata: Option<Mutex<StaleMetadata>>,
 }
 
 impl Proxy {
@@ -106,6 +117,7 @@ impl Proxy {
             shares: Mutex::default(),
             passed: Mutex::default(),
             loses_joins: sim.plan.has_faults && swarm.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
+            stale_metadata: (sim.plan.has_faults && swarm.has(STALE_METADATA, 8)).then(Mutex::default),
         })
     }
 
@@ -155,12 +167,14 @@ pub(super) struct ProxyConnection {
     changes: Mutex<BTreeMap<i32, Change>>,
     /// Whether the broker looks old. Its upgrade then ends the connection.
     is_old: bool,
+    /// Whether the broker looks like one of another cluster. The connection ends with the faults.
+    is_of_other_cluster: bool,
 }
 
 impl ProxyConnection {
-    pub(super) fn new(proxy: &Arc<Proxy>, broker: i32) -> Self {
+    pub(super) fn new(proxy: &Arc<Proxy>, broker: i32, is_of_other_cluster: bool) -> Self {
         let is_old = proxy.is_active() && proxy.versions.apply_to(broker);
-        Self { proxy: Arc::clone(proxy), broker, changes: Mutex::default(), is_old }
+        Self { proxy: Arc::clone(proxy), broker, changes: Mutex::default(), is_old, is_of_other_cluster }
     }
 
     /// Returns the frame that the broker gets. Both have their length prefix. An error resets the connection.
@@ -183,17 +197,41 @@ impl ProxyConnection {
             sim.visit("wire: a request was too large for the proxy");
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        if self.is_old && !self.proxy.is_active() {
+        if (self.is_old || self.is_of_other_cluster) && !self.proxy.is_active() {
             return Err(io::ErrorKind::ConnectionReset.into());
-        }
-        if self.proxy.faults.is_empty() && !self.proxy.loses_joins && !self.is_old {
-            return Ok(frame);
         }
         let mut body = Decoder::new(frame.slice(4..));
         let head = decode_request_head(&mut body).map_err(io::Error::other)?;
         let api = head.api().ok_or(io::ErrorKind::InvalidData)?;
-        let work = errors::work_of(api, head.api_version, body);
         let change = |change| drop(self.changes.lock().insert(head.correlation_id, change));
+        if self.is_of_other_cluster {
+            sim.visit("wire: an address led to another cluster");
+            match api {
+                ApiKey::ApiVersions => {
+                    return Ok(other_cluster::api_versions_request(&head, body).unwrap_or(frame));
+                }
+                ApiKey::Metadata => change(Change::OfOtherCluster(head.api_version)),
+                _ => sim.history().broken.push(format!("sent to another cluster: {api:?} of c{client}")),
+            }
+            return Ok(frame);
+        }
+        if let Some(stale) = &self.proxy.stale_metadata
+            && api == ApiKey::Metadata
+            && self.proxy.is_active()
+        {
+            let question =
+                (head.client_id.as_deref().map(str::to_owned), frame.slice(frame.len() - body.remaining()..));
+            let old = stale.lock().replay(&question, head.correlation_id, &mut self.proxy.chance.lock());
+            if old.is_some() {
+                note!(sim.trace, "c{client} -> b{} Metadata gets an old response", self.broker);
+                sim.visit(STALE_METADATA);
+            }
+            change(old.map_or(Change::Remember(question), Change::Replace));
+        }
+        if self.proxy.faults.is_empty() && !self.proxy.loses_joins && !self.is_old {
+            return Ok(frame);
+        }
+        let work = errors::work_of(api, head.api_version, body);
         if self.is_old && api == ApiKey::ApiVersions {
             change(Change::LowerVersions(head.api_version));
         } else if let Some((name, fault)) = self.proxy.fault_for(api) {
@@ -269,6 +307,16 @@ impl ProxyConnection {
             Some(Change::Replace(response)) => Ok(response),
             Some(Change::LowerVersions(version)) => {
                 Ok(self.proxy.versions.lower(&frame, version).unwrap_or(frame))
+            }
+            Some(Change::Remember(question)) => {
+                self.proxy
+                    .stale_metadata
+                    .iter()
+                    .for_each(|stale| stale.lock().remember(question.clone(), &frame));
+                Ok(frame)
+            }
+            Some(Change::OfOtherCluster(version)) => {
+                Ok(other_cluster::metadata_response(&frame, version, self.broker).unwrap_or(frame))
             }
             Some(Change::Delay(delay)) => {
                 self.proxy.hold(delay).await;
