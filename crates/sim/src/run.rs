@@ -20,8 +20,8 @@ use crate::history::{Held, History, StoredLog};
 use crate::monitor::watch_brokers;
 use crate::network::Network;
 use crate::operator::topics;
-use crate::plan::{Plan, TOPIC};
-use crate::producers::machine as producer_machine;
+use crate::plan::{Plan, TOPIC, Workload};
+use crate::producers::{machine as producer_machine, short_lived_topics};
 use crate::sim::{Host, Phase, Sim, Surroundings};
 use crate::swarm::{Forced, Swarm};
 use crate::trace::{Trace, TraceMode};
@@ -222,6 +222,9 @@ impl Run {
     fn start_clients(&mut self) {
         for (id, plan) in (0..).zip(&self.sim.plan.producers) {
             self.producers.spawn(producer_machine::run(Arc::clone(&self.sim), id, plan.clone()));
+        }
+        if self.sim.plan.workload == Workload::Consumers && self.sim.plan.swarm.has("short-lived-topics", 2) {
+            self.producers.spawn(short_lived_topics::run(Arc::clone(&self.sim)));
         }
         consumers::start(&self.sim, &mut self.others);
     }

@@ -35,7 +35,7 @@ impl Plan {
         let Some(producer) = self.producers.get(client as usize) else { return false };
         self.has_faults
             && self.brokers.len() > 1
-            && producer.config.client.cluster_check
+            && producer.config.client.metadata_cluster_check
             && producer.config.client.rebootstrap
             && !producer.habits.rebuilds
             && self.swarm.has("wire/other-cluster", 8)

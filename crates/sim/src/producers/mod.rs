@@ -9,4 +9,5 @@ pub(crate) mod machine;
 mod program;
 mod records;
 mod session;
+pub(crate) mod short_lived_topics;
 mod writer;
