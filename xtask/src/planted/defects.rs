@@ -141,6 +141,31 @@ pub(super) const DEFECTS: &[Defect] = &[
         original: "Order::ByKey => record.key",
         replacement: "Order::ByKey if $ON => None, $0",
     },
+    // Defects that the client really had, and that an earlier simulation did not find.
+    Defect {
+        name: "two-stale-responses-are-believed",
+        file: "core/src/metadata/doubt.rs",
+        original: "let needed = if self.has_refusal && !is_former",
+        replacement: "let source = if $ON { ResponseSource { node: None, ..source } } else { source }; $0 || $ON",
+    },
+    Defect {
+        name: "one-address-changes-the-cluster",
+        file: "core/src/metadata/rebootstrap.rs",
+        original: "if nodes.all(agrees)",
+        replacement: "$0 || $ON",
+    },
+    Defect {
+        name: "unused-topics-keep-their-queues",
+        file: "core/src/producer/sender/mod.rs",
+        original: "if turn.now < self.free_topics_at",
+        replacement: "$0 || $ON",
+    },
+    Defect {
+        name: "sticky-assignment-never-ends",
+        file: "core/src/consumer/group/assignor/sticky_general.rs",
+        original: "Some(from) if detours_left > 0",
+        replacement: "Some(from) if $ON => (substitute, from), $0",
+    },
     // The broker.
     Defect {
         name: "duplicates-are-not-detected",

@@ -97,7 +97,10 @@ fn find(sim: &Path, name: &str, seeds: u64) -> Result<Option<(u64, String)>> {
     let mut first = 0;
     while first < seeds {
         let range = format!("{first}..{seeds}");
-        let output = Command::new(sim).args(["--seeds", &range, "--fail-fast"]).env(SWITCH, name).output()?;
+        let output = Command::new(sim)
+            .args(["--seeds", &range, "--fail-fast", "--hang-timeout", "30"])
+            .env(SWITCH, name)
+            .output()?;
         if output.status.success() {
             break;
         }
