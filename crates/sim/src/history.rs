@@ -2,6 +2,7 @@
 
 mod archive;
 mod consumers;
+mod excuse;
 mod groups;
 mod processors;
 mod producers;
@@ -26,6 +27,7 @@ pub use consumers::{
     CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned,
     Partition, Point, Release, Step,
 };
+pub use excuse::Excuse;
 pub use groups::GroupHistory;
 pub use processors::{CallEnd, DEAD_LETTER_TOPIC, ProcessorRules, WorkMetrics, WorkStep};
 pub use producers::{
@@ -33,7 +35,7 @@ pub use producers::{
     ProducerWorld, Queued, Sent,
 };
 pub use programs::{FirstInit, InputId, Instance, ProgramError};
-pub use promises::{ClusterHistory, Excuse, StoredLog};
+pub use promises::{ClusterHistory, StoredLog};
 pub use share_groups::{QueuedRecord, SentShareFetch, ShareHistory, ShareRules};
 pub use transactions::{
     CommittedRead, OutputRecord, ReadPass, SendOutcome, TransactionAttempt, TransactionHistory,

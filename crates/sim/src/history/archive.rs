@@ -7,7 +7,7 @@ use bytes::Bytes;
 use milena_protocol::Uuid;
 use milena_protocol::records::{Record, RecordBatch};
 
-use super::promises::Excuse;
+use super::excuse::Excuse;
 
 /// The key of a commit marker: version 0, type 1.
 const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];

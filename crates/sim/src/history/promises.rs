@@ -12,39 +12,7 @@ use milena_protocol::records::RecordBatch;
 use milena_protocol::{Decoder, RecordKey, Uuid};
 use milena_storage::LogConfig;
 
-use super::{ForgottenProducer, History, OFFSETS_TOPIC, ProduceAttempt, Sent, TOPIC, records_of};
-
-/// An event after which Kafka itself does not keep a promise. It excuses only the records, commits and transactions that it has touched,
-/// never a whole run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Excuse {
-    /// A leader has forgotten the producer after producer.id.expiration.ms.
-    ProducerExpired,
-    /// A leader has forgotten the producer, because retention, compaction or DeleteRecords had removed its batches.
-    ProducerBatchesRemoved,
-    /// The partition has lost committed records, with a disk or in an unclean election.
-    LostRecords,
-    /// The same has happened to the log of a coordinator, or the whole cluster was wiped.
-    LostCoordinatorState,
-    /// The topic was deleted and created again.
-    TopicRecreated,
-    /// The coordinator has deleted the offset after offsets.retention.minutes.
-    OffsetExpired,
-    /// The coordinator has deleted the empty group or converted it to the other protocol, so its generations start again.
-    GroupRecreated,
-    /// A coordinator has moved, and the new one lacks what the old one had only in its memory.
-    CoordinatorMoved,
-    /// A proxy or a broker has closed the connection because of the size of a request.
-    RequestTooLarge,
-    /// The proxy has sent the client an error that no broker would send there.
-    InjectedError,
-    /// The broker is too old for a request that the client needs.
-    OldBroker,
-    /// The client has a setting at the far end of its range.
-    ExtremeSetting,
-    /// The run was abandoned because it was too expensive. This is the only excuse for a whole run, and it should stay very rare.
-    StepBudget,
-}
+use super::{Excuse, ForgottenProducer, History, OFFSETS_TOPIC, ProduceAttempt, Sent, TOPIC, records_of};
 
 /// A replica's batches at the end of the run.
 #[derive(Debug, Clone)]
