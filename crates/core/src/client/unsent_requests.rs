@@ -58,7 +58,7 @@ impl UnsentRequests {
     pub(super) fn new(config: &ClientConfig, seed: u64) -> Self {
         Self {
             request_timeout: config.request_timeout,
-            hedges_requests: config.hedges_requests,
+            hedges_requests: config.hedges_requests(),
             backoff: RetryBackoff::new(config.retry_backoff, config.retry_backoff_max, seed),
             requests: BTreeMap::new(),
             attempts: BTreeMap::new(),

@@ -11,17 +11,28 @@ use milena_settings::{ConfigType, SecurityProtocol, Settings as _, ValueForm as 
 use super::catalog::check_setting;
 use super::error::ConfigError;
 
+/// Whose behaviour a client follows where Kafka's clients differ, and no setting of theirs decides.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compatibility {
+    /// Milena's own.
+    Native,
+    /// For comparisons in tests. A request for any broker does not go to a second one if the first is slow, and batches in flight wait for
+    /// their response although there is a new leader.
+    Java,
+    /// For the rdkafka package. A batch that is too large is not split if later batches can overtake its pieces, and a producer goes on
+    /// after an abort if its transactional.id has expired.
+    Librdkafka,
+}
+
 settings! {
     /// Settings that every client has: metadata, connections, timeouts.
     #[derive(PartialEq)]
     pub struct ClientConfig: Default;
     fields {
-        /// Whether a request for any broker also goes to a second one if the first is slow. Only tests turn it off.
+        /// Whose behaviour the client follows where Kafka's clients differ.
         #[doc(hidden)]
-        pub hedges_requests: bool = true,
-        /// Whether requests in flight still wait for a broker that has left the metadata, because a retry is impossible or could double records.
-        #[doc(hidden)]
-        pub awaits_removed_brokers: bool = false,
+        pub compatibility: Compatibility = Compatibility::Native,
     }
 
     /// The first brokers to connect to, as `host:port`.
@@ -114,6 +125,11 @@ fn parse_address(entry: &str) -> Option<(String, u16)> {
 }
 
 impl ClientConfig {
+    /// Whether a request for any broker also goes to a second one if the first is slow.
+    pub(crate) fn hedges_requests(&self) -> bool {
+        self.compatibility != Compatibility::Java
+    }
+
     /// Sets a setting by its Kafka name.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ mod tests;
 
 pub(crate) use catalog::check_setting;
 pub use catalog::{CatalogEntry, Support, is_security_setting};
-pub use client_config::ClientConfig;
+pub use client_config::{ClientConfig, Compatibility};
 pub use error::ConfigError;
 pub(crate) use producer_config::DEFAULT_BATCH_SIZE;
 pub use producer_config::{Acks, KeyPartitioner, ProducerConfig};

@@ -11,7 +11,7 @@ use milena_settings::form::{
 use milena_settings::{ConfigType, Settings as _, ValueForm as _, settings};
 
 use super::catalog::check_setting;
-use super::client_config::ClientConfig;
+use super::client_config::{ClientConfig, Compatibility};
 use super::error::ConfigError;
 
 /// The default of batch.size in bytes. Kafka's producer sends such batches, so every gateway and link in use carries them.
@@ -111,17 +111,6 @@ settings! {
     parts {
         /// The settings that all clients have.
         pub client: ClientConfig,
-    }
-    fields {
-        /// Whether batches in flight to a former leader may be sent to the new one at once. Only tests turn it off.
-        #[doc(hidden)]
-        pub resends_to_new_leader: bool = true,
-        /// Whether a batch that is too large is split also if later batches can overtake its pieces. Java does that, librdkafka does not.
-        #[doc(hidden)]
-        pub splits_out_of_order: bool = true,
-        /// Whether a producer goes on after an abort if its transactional.id has expired. librdkafka does that, Java does not.
-        #[doc(hidden)]
-        pub survives_id_expiry: bool = false,
     }
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.
@@ -238,9 +227,6 @@ impl ProducerConfig {
             tracing::info!("idempotence is disabled, because it needs acks=all and retries greater than 0");
             self.idempotence = false;
         }
-        // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
-        let avoids_duplicates = self.acks == Acks::All && !self.idempotence && !self.take_back_duplicates;
-        self.client.awaits_removed_brokers = self.retries == 0 || avoids_duplicates;
         if !is_set("milena.batch.max.bytes") && self.batch_max_bytes == Self::default().batch_max_bytes {
             self.batch_max_bytes = self.batch_max_bytes.max(self.batch_size);
         }
@@ -250,14 +236,20 @@ impl ProducerConfig {
         }
     }
 
+    /// Whether requests in flight still wait for a broker that has left the metadata, because a retry is impossible or could double records.
+    pub(crate) fn awaits_removed_brokers(&self) -> bool {
+        // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
+        let avoids_duplicates = self.acks == Acks::All && !self.idempotence && !self.take_back_duplicates;
+        self.retries == 0 || avoids_duplicates
+    }
+
     /// Turns off what Kafka's producer does not do: growing batches, suspicion, hedging, and early resends to a new leader.
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));
         self.suspect_memory_percent = 100;
-        self.resends_to_new_leader = false;
         self.client.suspicion_floor = Duration::ZERO;
-        self.client.hedges_requests = false;
+        self.client.compatibility = Compatibility::Java;
     }
 
     /// Checks settings that depend on each other, like Kafka's `ProducerConfig`.

@@ -66,7 +66,7 @@ impl MetadataUpdater {
     pub fn new(config: &ClientConfig) -> Self {
         Self {
             request_timeout: config.request_timeout,
-            hedge_after: if config.hedges_requests { HEDGE_AFTER } else { Duration::MAX },
+            hedge_after: if config.hedges_requests() { HEDGE_AFTER } else { Duration::MAX },
             rebootstrap: config.rebootstrap,
             // With 0, the trigger would be due again at once, and the driver would never sleep.
             rebootstrap_trigger: config.rebootstrap_trigger.max(RETRY_MIN),

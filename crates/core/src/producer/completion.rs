@@ -15,7 +15,7 @@ use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 use crate::metrics::{ClientMetrics, SensorId};
 use crate::record::RecordMetadata;
-use crate::sync::{AtomicU32, AtomicU64, Mutex, OnceLock, Ordering};
+use crate::sync::{AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering};
 
 /// The result of a batch.
 #[derive(Clone, Debug)]
@@ -51,8 +51,8 @@ pub struct BatchCompletion {
     partition: i32,
     /// How often the records were sent.
     attempts: AtomicU32,
-    /// The attempts that no broker has refused before its append. Each of them may have written the records.
-    unrefused_attempts: AtomicU32,
+    /// Whether the batch is in flight, or its state is not `BatchState::NotWritten`. A copy for the callers' threads.
+    maybe_written: AtomicBool,
     /// The number of records. 0 while the batch accepts more.
     records: AtomicU32,
     unseen: Arc<UnseenFailures>,
@@ -92,22 +92,16 @@ impl BatchCompletion {
 
     pub(crate) fn note_sent(&self) {
         self.attempts.fetch_add(1, Ordering::Relaxed);
-        self.unrefused_attempts.fetch_add(1, Ordering::Relaxed);
+        self.set_maybe_written(true);
     }
 
-    /// Notes that one attempt has certainly not written the records.
-    pub(crate) fn note_refused(&self) {
-        self.unrefused_attempts.fetch_sub(1, Ordering::Relaxed);
+    pub(crate) fn set_maybe_written(&self, maybe_written: bool) {
+        self.maybe_written.store(maybe_written, Ordering::Relaxed);
     }
 
-    /// The number of attempts that may have written the records, including one in flight.
-    pub(crate) fn unrefused_attempts(&self) -> u32 {
-        self.unrefused_attempts.load(Ordering::Relaxed)
-    }
-
-    /// Whether any attempt may have written the records.
+    /// Whether any attempt may have written the records, including one in flight.
     pub(crate) fn maybe_written(&self) -> bool {
-        self.unrefused_attempts() > 0
+        self.maybe_written.load(Ordering::Relaxed)
     }
 
     fn resolve(&self, outcome: Outcome) {
@@ -372,12 +366,11 @@ impl IncompleteBatches {
         let (outcome, wakers) = (OnceLock::new(), Mutex::default());
         let attempts = AtomicU32::new(attempts);
         let (records, unseen) = (AtomicU32::new(0), Arc::clone(&self.unseen));
-        let unrefused_attempts = AtomicU32::new(0);
         let completion = Arc::new(BatchCompletion {
             topic,
             partition,
             attempts,
-            unrefused_attempts,
+            maybe_written: AtomicBool::new(false),
             records,
             unseen,
             id,
@@ -450,7 +443,7 @@ impl Completer {
         let BatchCompletion { topic, attempts, .. } = &*self.completion;
         let attempts = attempts.load(Ordering::Relaxed);
         let mut piece = self.incomplete.open_after(Arc::clone(topic), self.completion.partition(), attempts);
-        piece.completion.unrefused_attempts.store(self.completion.unrefused_attempts(), Ordering::Relaxed);
+        piece.completion.set_maybe_written(self.completion.maybe_written());
         piece.is_piece = true;
         piece.sizes.largest_record = self.sizes.largest_record;
         piece

@@ -109,6 +109,7 @@ impl ProducerEngine {
         let topics = MetadataTopics::Wanted;
         let (mut engine, client) =
             Self::without_managers(&config.client, topics, ProducerState::new(&config), seed, now);
+        engine.set_awaits_removed_brokers(config.awaits_removed_brokers());
         let accumulator = Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
         if config.partitioner_round_robin {
             accumulator.set_policy(PartitionPolicy::RoundRobin);

@@ -124,14 +124,6 @@ impl RequestManager<ProducerState> for IdempotenceManager {
 pub(crate) const NOT_AUTHORIZED: &str = "not authorized to produce idempotently: grant this client's principal \
     IDEMPOTENT_WRITE on the cluster, or WRITE on the topics with brokers from 2.8 on, or set `enable.idempotence=false`";
 
-/// The error for CLUSTER_AUTHORIZATION_FAILED in response to a batch.
-pub(crate) fn not_authorized() -> ProduceError {
-    ProduceError::Fatal {
-        code: Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
-        cause: Arc::from(NOT_AUTHORIZED),
-    }
-}
-
 fn no_idempotence(failure: &RequestFailure) -> ProduceError {
     let cause = format!(
         "this cluster does not support idempotent producers ({failure}): set `enable.idempotence=false`"

@@ -3,7 +3,10 @@
 //! On the caller's thread, [`RecordAccumulator::append`] encodes a record into the open batch of its partition, and
 //! returns a [`Delivery`]. On the driver's thread, the [`Sender`] takes batches that are ready, assigns sequence
 //! numbers, sends and retries them, and sets the result of each [`Delivery`].
+//!
+//! To learn whether a record is written once, twice or never, start with `batch_state.rs`, which has that whole decision.
 
+mod batch_state;
 mod buffer_pool;
 mod completion;
 mod compression_job;
@@ -15,6 +18,8 @@ mod partition_queue;
 mod partition_sequence;
 mod partition_state;
 mod partitioner;
+mod policy;
+mod produce_attempt;
 mod producer_batch;
 mod producer_metrics;
 mod producer_state;

@@ -8,7 +8,9 @@ use milena_protocol::records::increment_sequence;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::ProduceError;
+use super::batch_state::{Action, BatchEvent};
 use super::completion::Outcome;
+use super::policy::Policy;
 use super::producer_batch::{LeftBehind, ProducerBatch, ProducerIdentity, Sequence};
 use super::producer_state::ProducerState;
 use crate::metadata::Metadata;
@@ -18,9 +20,9 @@ use crate::time::Instant;
 /// How many former topics of the same name the partition remembers.
 const FORMER_TOPICS_MAX: usize = 4;
 
-/// How long a broker must claim not to have such a batch before the producer believes it. The other brokers learn of a new leader in less
-/// time, unless they are isolated.
-const DISPUTE_MIN: Duration = Duration::from_secs(5);
+/// How long a broker must deny a batch in doubt before the producer believes it. The other brokers learn of a new leader in less time,
+/// unless they are isolated.
+const LEADER_CHECK_MIN: Duration = Duration::from_secs(5);
 
 /// How long an acknowledgement counts as a sign that the leader has the producer's state. The state expires by the timestamps of the
 /// records, so no pause is too short for that, and a longer time would save only one round trip.
@@ -30,7 +32,7 @@ const STATE_TRUSTED_FOR: Duration = Duration::from_millis(250);
 const NEVER_ACKNOWLEDGED: u64 = u64::MAX;
 
 /// The sequence of a partition's batches (KIP-98). Without idempotence it has no producer id, and most functions do nothing.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct PartitionSequence {
     identity: Option<ProducerIdentity>,
     next: i32,
@@ -45,8 +47,7 @@ pub(crate) struct PartitionSequence {
     /// Set if the broker may not have the batch with this `order`, which will not be sent again. The results of the following batches show
     /// whether it has. Until then the producer sends no new batch (idempotence_33).
     unresolved: Option<u64>,
-    /// A broker that claims not to have a batch which another broker may have written.
-    disputed: Option<Dispute>,
+    leader_check: Option<LeaderCheck>,
     last_acknowledgement: Option<Acknowledgement>,
 }
 
@@ -59,12 +60,12 @@ struct Acknowledgement {
     order: u64,
 }
 
-/// See [`PartitionSequence::is_lack_confirmed`].
+/// A broker has denied a batch in doubt, and the producer asks the others whether that broker is really the leader.
 #[derive(Clone, Copy, Debug)]
-struct Dispute {
+struct LeaderCheck {
     node: NodeId,
     since: Instant,
-    /// The metadata version at the start of the dispute.
+    /// The metadata version at the start of the check.
     version: u64,
 }
 
@@ -106,7 +107,7 @@ impl PartitionSequence {
 
     /// Handles the acknowledgement of the batch with this `order`. The leader now expects the sequence number after it.
     pub(crate) fn acknowledged(&mut self, order: u64, node: NodeId, now: Instant) {
-        self.disputed = None;
+        self.leader_check = None;
         let highest = self.last_acknowledgement.map_or(order, |last| last.order.max(order));
         self.last_acknowledgement = Some(Acknowledgement { node, at: now, order: highest });
         if self.unresolved.is_some_and(|lost| lost <= order) {
@@ -126,6 +127,12 @@ impl PartitionSequence {
         }
     }
 
+    /// Fails the records of a batch that may have sequence numbers.
+    pub(crate) fn fail(&mut self, batch: &ProducerBatch, failure: Outcome) {
+        self.lost(batch);
+        batch.complete(failure);
+    }
+
     /// Marks the current sequence as unusable, because it has a gap or the partition was created again.
     pub(crate) fn break_off(&mut self) {
         if self.identity.is_some() {
@@ -133,13 +140,19 @@ impl PartitionSequence {
         }
     }
 
-    /// Whether to believe `node` that it does not have a batch which another broker may have written.
+    /// Notes that `node` has denied a batch in doubt. The check goes on until a batch is acknowledged, or the sequence ends.
+    pub(crate) fn begin_leader_check(&mut self, node: NodeId, metadata: &Metadata, now: Instant) {
+        if self.leader_check.is_none_or(|check| check.node != node) {
+            self.leader_check = Some(LeaderCheck { node, since: now, version: metadata.version() });
+        }
+    }
+
+    /// Whether to believe that `node` is the leader, when it denies a batch in doubt. `leader` is the one in the metadata.
     ///
-    /// A former leader that does not know its successor also lacks the batch, and its own metadata proves nothing. So the producer believes
-    /// `node` only if it has claimed this for a while, other brokers have responded in that time, and it is still the known leader.
-    /// Starting a new sequence too early would write records twice.
-    pub(crate) fn is_lack_confirmed(
-        &mut self,
+    /// The metadata of a former leader proves nothing. So the producer believes `node` only if it has denied the batch for a while, other
+    /// brokers have responded in that time, and it is still the known leader.
+    pub(crate) fn is_leader_confirmed(
+        &self,
         node: NodeId,
         leader: Option<NodeId>,
         metadata: &Metadata,
@@ -148,29 +161,33 @@ impl PartitionSequence {
         if metadata.cluster().nodes().len() < 2 {
             return true;
         }
-        let version = metadata.version();
-        let dispute = self.disputed.filter(|dispute| dispute.node == node);
-        let Dispute { since, version, .. } =
-            *self.disputed.insert(dispute.unwrap_or(Dispute { node, since: now, version }));
-        now >= since + DISPUTE_MIN
+        let Some(check) = self.leader_check else { return false };
+        check.node == node
             && leader == Some(node)
-            && metadata.has_response_from_another(node, version)
+            && now >= check.since + LEADER_CHECK_MIN
+            && metadata.has_response_from_another(node, check.version)
     }
 
     /// Handles a partition whose topic was created again: the topic id changes from `left` to `id`, and the log is a new one (field_10).
-    pub(crate) fn change_topic(&mut self, left: Uuid, id: Uuid, waiting: &mut VecDeque<ProducerBatch>) {
+    pub(crate) fn change_topic(
+        &mut self,
+        left: Uuid,
+        id: Uuid,
+        waiting: &mut VecDeque<ProducerBatch>,
+        policy: Policy,
+    ) {
         if !left.is_zero() && self.identity.is_some() {
             self.leaving = self.leaving.or(Some(left));
             self.break_off();
         }
         if self.identity.is_none() {
-            self.take_up_again(id, waiting);
+            self.take_up_again(id, waiting, policy);
         }
     }
 
     /// Remembers the sequence of a former topic. If the metadata was only outdated and returns to that topic, the waiting batches must use
     /// their old sequence numbers, because they may already be written there.
-    fn leave_behind(&mut self, topic_id: Uuid, waiting: &mut VecDeque<ProducerBatch>) {
+    fn leave_behind(&mut self, topic_id: Uuid, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
         let Some(identity) = self.identity else { return };
         if self.former_topics.len() == FORMER_TOPICS_MAX {
             let (forgotten, ..) = self.former_topics.remove(0);
@@ -180,20 +197,16 @@ impl PartitionSequence {
         }
         self.former_topics.push((topic_id, identity, self.next));
         for batch in waiting {
-            let ProducerBatch { attempted_epoch, may_be_written, is_piece_in_doubt, .. } = *batch;
-            let left = batch.sequence.map(|sequence| LeftBehind {
-                topic_id,
-                sequence,
-                attempted_epoch,
-                may_be_written,
-                is_piece_in_doubt,
-            });
-            batch.left_behind.extend(left);
+            if let Some(sequence) = batch.sequence {
+                let (attempted_epoch, state) = (batch.attempted_epoch, batch.state());
+                batch.left_behind.push(LeftBehind { topic_id, sequence, attempted_epoch, state });
+            }
+            batch.apply(BatchEvent::TopicReplaced, policy);
         }
     }
 
     /// Continues with the sequence of a former topic, if the metadata has returned to it.
-    fn take_up_again(&mut self, id: Uuid, waiting: &mut VecDeque<ProducerBatch>) {
+    fn take_up_again(&mut self, id: Uuid, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
         let Some(place) = self.former_topics.iter().position(|(left, ..)| *left == id) else { return };
         let (_, identity, next) = self.former_topics.remove(place);
         self.identity = Some(identity);
@@ -204,7 +217,7 @@ impl PartitionSequence {
             let left = batch.left_behind.remove(place);
             batch.sequence = Some(left.sequence);
             batch.attempted_epoch = left.attempted_epoch;
-            (batch.may_be_written, batch.is_piece_in_doubt) = (left.may_be_written, left.is_piece_in_doubt);
+            batch.apply(BatchEvent::TopicRestored(left.state), policy);
         }
     }
 
@@ -217,6 +230,7 @@ impl PartitionSequence {
         &mut self,
         topic_id: Uuid,
         waiting: &mut VecDeque<ProducerBatch>,
+        policy: Policy,
         state: &mut ProducerState,
     ) {
         if !self.is_unresolved() || (self.leaving.is_none() && waiting.iter().any(ProducerBatch::is_in_doubt))
@@ -225,35 +239,32 @@ impl PartitionSequence {
         }
         let (leaving, acknowledgement) = (self.leaving.take(), self.last_acknowledgement.take());
         match (leaving, acknowledgement) {
-            (Some(left), _) => self.leave_behind(left, waiting),
-            (None, Some(acknowledgement)) => handle_overtaken(waiting, acknowledgement.order),
+            (Some(left), _) => self.leave_behind(left, waiting, policy),
+            (None, Some(acknowledgement)) => handle_overtaken(waiting, acknowledgement.order, policy),
             (None, None) => {}
         }
         if let Some(identity) = self.identity.take() {
             state.bump(identity);
         }
-        (self.unresolved, self.disputed) = (None, None);
+        (self.unresolved, self.leader_check) = (None, None);
         self.next = 0;
         for batch in &mut *waiting {
             batch.sequence = None;
-            (batch.may_be_written, batch.is_piece_in_doubt) = (false, false);
         }
         if leaving.is_some() {
-            self.take_up_again(topic_id, waiting);
+            self.take_up_again(topic_id, waiting, policy);
         }
     }
 }
 
 /// Handles the waiting batches before the acknowledged `order`. The leader has denied them, so it had lost the producer's state.
-///
-/// A batch that was always refused is written late, as in Kafka's producer. Any other may be in the log from before the loss, and fails.
-fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64) {
-    waiting.retain(|batch| {
+fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64, policy: Policy) {
+    waiting.retain_mut(|batch| {
         if batch.order >= order {
             return true;
         }
         let (topic, partition) = (Arc::clone(batch.completion().topic()), batch.completion().partition());
-        if !batch.completion().maybe_written() {
+        if batch.apply(BatchEvent::Overtaken, policy) != Action::Fail {
             tracing::warn!(%topic, partition, "a batch is written after later ones: the leader had lost the producer's state");
             return true;
         }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use milena_protocol::Uuid;
 
 use super::buffer_pool::QueueId;
-use super::completion::Outcome;
 use super::partition_queue::PartitionQueue;
 use super::partition_sequence::PartitionSequence;
+use super::policy::{Guarantee, Policy};
 use super::producer_batch::ProducerBatch;
 use super::producer_state::ProducerState;
 use crate::invariant::bug;
@@ -129,7 +129,7 @@ fn missing<T>(id: QueueId) -> Option<T> {
 }
 
 impl PartitionState {
-    fn new(queue: Arc<PartitionQueue>) -> Self {
+    pub(crate) fn new(queue: Arc<PartitionQueue>) -> Self {
         Self {
             queue,
             topic_id: Uuid::ZERO,
@@ -161,8 +161,13 @@ impl PartitionState {
     }
 
     /// Whether a batch with a lower `order` is in flight.
-    pub(crate) fn has_in_flight_before(&self, order: u64) -> bool {
+    fn has_in_flight_before(&self, order: u64) -> bool {
         self.in_flight.iter().any(|in_flight| in_flight.batch.order < order)
+    }
+
+    /// Whether a batch with a lower `order` is in flight, or will be sent again before the sequence ends.
+    pub(crate) fn has_pending_before(&self, order: u64) -> bool {
+        self.has_in_flight_before(order) || self.next_waiting().is_some_and(|(_, next)| next.order < order)
     }
 
     /// Whether batches are in flight to a former leader.
@@ -178,12 +183,12 @@ impl PartitionState {
     }
 
     /// The reason why no batch can be sent now. Does not check whether the node is ready.
-    pub(crate) fn blocked(&self, idempotent: bool, in_order: bool, now: Instant) -> Option<Blocked> {
+    pub(crate) fn blocked(&self, policy: Policy, now: Instant) -> Option<Blocked> {
         let in_flight = self.in_flight.len();
-        if self.awaits_addition || (in_order && in_flight > 0) {
+        if self.awaits_addition || (policy.guarantee == Guarantee::Ordered && in_flight > 0) {
             return Some(Blocked::UntilEvent);
         }
-        if idempotent && in_flight > 0 {
+        if policy.is_idempotent() && in_flight > 0 {
             // A broker without the batches in flight to another broker would only report a gap.
             let elsewhere = self.in_flight_node() != self.leader;
             if elsewhere || self.sequence.is_probing || in_flight >= IDEMPOTENT_IN_FLIGHT_MAX {
@@ -237,33 +242,19 @@ impl PartitionState {
         self.waiting.insert(place, batch);
     }
 
-    /// Completes a batch that `node` has acknowledged.
-    pub(crate) fn acknowledge(
-        &mut self,
-        batch: &ProducerBatch,
-        base_offset: Option<i64>,
-        log_append_time: Option<i64>,
-        node: NodeId,
-        now: Instant,
-    ) {
-        self.sequence.is_probing &= !self.is_first(batch);
-        self.sequence.acknowledged(batch.order, node, now);
-        batch.complete(Outcome::Acknowledged { base_offset, log_append_time });
-    }
-
     /// Sets the topic's id. A different id means that the topic was created again with a new log.
-    pub(crate) fn set_topic_id(&mut self, id: Uuid) {
+    pub(crate) fn set_topic_id(&mut self, id: Uuid, policy: Policy) {
         if !id.is_zero() && id != self.topic_id {
             let left = std::mem::replace(&mut self.topic_id, id);
-            self.sequence.change_topic(left, id, &mut self.waiting);
+            self.sequence.change_topic(left, id, &mut self.waiting, policy);
         }
     }
 
     /// Starts a new sequence if necessary, and if no batch with an unknown result is in flight. With transactions, only the coordinator
     /// raises the epoch.
-    pub(crate) fn resolve(&mut self, state: &mut ProducerState) {
-        if self.in_flight.is_empty() && !state.is_transactional() {
-            self.sequence.resolve(self.topic_id, &mut self.waiting, state);
+    pub(crate) fn resolve(&mut self, policy: Policy, state: &mut ProducerState) {
+        if self.in_flight.is_empty() && policy.guarantee == Guarantee::Idempotent {
+            self.sequence.resolve(self.topic_id, &mut self.waiting, policy, state);
         }
     }
 }

@@ -10,9 +10,11 @@ use milena_protocol::records::{
 };
 use milena_protocol::{ErrorCode, Uuid};
 
+use super::batch_state::{Action, BatchEvent, BatchState, decide};
 use super::buffer_pool::{BufferPool, QueueId, Reservation};
 use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece};
 use super::open_batch::OpenBatch;
+use super::policy::Policy;
 use crate::invariant::bug;
 use crate::time::Instant;
 
@@ -39,8 +41,7 @@ pub(crate) struct LeftBehind {
     pub(crate) topic_id: Uuid,
     pub(crate) sequence: Sequence,
     pub(crate) attempted_epoch: Option<i32>,
-    pub(crate) may_be_written: bool,
-    pub(crate) is_piece_in_doubt: bool,
+    pub(crate) state: BatchState,
 }
 
 #[derive(Debug)]
@@ -62,20 +63,14 @@ pub(crate) struct ProducerBatch {
     pub(crate) retry_at: Instant,
     /// The leader epoch of the last attempt.
     pub(crate) attempted_epoch: Option<i32>,
-    /// Whether a broker may have written the batch. If so, a retry must keep its sequence numbers.
-    pub(crate) may_be_written: bool,
-    /// Whether this is a piece of a batch that a broker may have written before another attempt was refused, usually as too large.
-    ///
-    /// Such a piece never gets new sequence numbers, because a broker recognises a duplicate only by its exact range. Suppose that it has
-    /// written 60..=69, and the response was lost. It then answers the piece 60..=64 with OUT_OF_ORDER_SEQUENCE_NUMBER, exactly as it
-    /// would if earlier records were missing. In a new sequence, the piece would be written a second time (accumulator_62).
-    pub(crate) is_piece_in_doubt: bool,
+    /// Private, so that only [`apply`](Self::apply) changes it. A batch with some of the records of another one inherits its state.
+    state: BatchState,
     /// The states for former topics, at most one for each topic that the partition remembers.
     pub(crate) left_behind: Vec<LeftBehind>,
 }
 
 /// The attempts of a batch at a time when Kafka's producer would still wait for an earlier one. They do not use up `retries` (unhealthy_67).
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EarlyAttempts {
     /// When that wait would have ended.
     until: Option<Instant>,
@@ -140,8 +135,7 @@ impl ProducerBatch {
             early_attempts: EarlyAttempts::default(),
             retry_at: Instant::ORIGIN,
             attempted_epoch: None,
-            may_be_written: false,
-            is_piece_in_doubt: false,
+            state: BatchState::NotWritten,
             left_behind: Vec::new(),
         }
     }
@@ -155,9 +149,21 @@ impl ProducerBatch {
         }
     }
 
+    pub(crate) fn state(&self) -> BatchState {
+        self.state
+    }
+
+    /// Changes the state as [`decide`] says, and returns what the caller must do with the batch.
+    pub(crate) fn apply(&mut self, event: BatchEvent, policy: Policy) -> Action {
+        let (state, action) = decide(self.state, event, policy);
+        self.state = state;
+        self.completion().set_maybe_written(state != BatchState::NotWritten);
+        action
+    }
+
     /// Whether a broker may have written the batch with its current sequence numbers.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        self.sequence.is_some() && self.may_be_written
+        self.sequence.is_some() && self.state.is_in_doubt()
     }
 
     /// Whether the batch can be replaced by smaller ones.
@@ -216,10 +222,12 @@ impl ProducerBatch {
                 let order = self.order + u64::from(first);
                 let completer = self.completer.piece();
                 completer.set_records(piece.record_count());
-                let mut batch = Self::unsealed(completer, piece, memory, self.created_at, order);
-                batch.sequence = self.sequence.map(|sequence| sequence.after(first));
-                batch.attempted_epoch = self.attempted_epoch;
-                (batch.may_be_written, batch.is_piece_in_doubt) = (self.may_be_written, self.may_be_written);
+                let batch = Self {
+                    sequence: self.sequence.map(|sequence| sequence.after(first)),
+                    attempted_epoch: self.attempted_epoch,
+                    state: self.state,
+                    ..Self::unsealed(completer, piece, memory, self.created_at, order)
+                };
                 first += batch.records;
                 batch
             })
@@ -272,7 +280,7 @@ impl ProducerBatch {
         let records = (0..).zip(invalid).map(|(index, (_, message))| (index, message.clone())).collect();
         failed.complete(Outcome::Refused { code, records });
         let memory = pool.force(body.len(), self.account);
-        Ok(Self::unsealed(valid, body, memory, self.created_at, self.order))
+        Ok(Self { state: self.state, ..Self::unsealed(valid, body, memory, self.created_at, self.order) })
     }
 
     fn decode(&self) -> Result<RecordBatch, RecordsError> {
@@ -300,6 +308,21 @@ impl ProducerBatch {
 
     pub(crate) fn completion(&self) -> &Arc<BatchCompletion> {
         self.completer.completion()
+    }
+}
+
+#[cfg(test)]
+impl ProducerBatch {
+    /// Copies a sealed batch, so that the model can try several events on it. The copy has a result of its own.
+    pub(crate) fn copy(&self) -> Self {
+        let Body::Sealed { bytes, sequence } = &self.body else { panic!("the batch is not sealed") };
+        let completer = self.completer.piece();
+        completer.set_records(self.records);
+        if self.is_complete() {
+            completer.complete(Outcome::Failed(super::ProduceError::Closed));
+        }
+        let body = Body::Sealed { bytes: bytes.clone(), sequence: *sequence };
+        Self { completer, body, left_behind: self.left_behind.clone(), ..*self }
     }
 }
 

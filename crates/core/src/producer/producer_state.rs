@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::producer_batch::ProducerIdentity;
 use super::{ProduceError, QueueId};
 use crate::cluster::{NodeId, TopicPartition};
-use crate::config::ProducerConfig;
+use crate::config::{Compatibility, ProducerConfig};
 use crate::time::Instant;
 
 /// The state of a producer's [`ClientEngine`](crate::client::ClientEngine).
@@ -27,7 +27,7 @@ impl ProducerState {
             transactional_id: config.transactional_id.as_deref().unwrap_or_default().into(),
             timeout: config.transaction_timeout,
             has_two_phases: config.two_phase_commit,
-            survives_id_expiry: config.survives_id_expiry,
+            survives_id_expiry: config.client.compatibility == Compatibility::Librdkafka,
             ..TransactionSettings::default()
         };
         Self { settings, ..Self::default() }
@@ -91,11 +91,6 @@ impl ProducerState {
         self.fatal.as_ref()
     }
 }
-
-/// The pause after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only writes the markers of the previous transaction.
-pub(crate) const CONCURRENT_BACKOFF: Duration = Duration::from_millis(20);
-/// After this number of short pauses, a marker's partition is probably unavailable, and the usual backoff applies.
-pub(crate) const CONCURRENT_RETRIES: u32 = 25;
 
 /// The settings of a producer's transactions, and the protocol of its cluster.
 #[derive(Debug, Default)]

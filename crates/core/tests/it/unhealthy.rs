@@ -290,8 +290,7 @@ fn unhealthy_36_gap_reported_by_a_confirmed_leader_counts() {
 
 /// The batch has grown beyond batch.size, its first attempt is lost, and its second one is refused because of its first record.
 #[test]
-#[ignore = "known defect: a refused batch is split although an earlier attempt is unanswered, and its valid pieces then fail"]
-fn invalid_record_in_a_resent_batch_causes_no_sequence_error() {
+fn accumulator_26_invalid_record_in_a_resent_batch_causes_no_sequence_error() {
     let mut test = Test::warm(config(), 1, &[1]).with_proven_link();
     test.fault(Fault::Lose);
     let topic = test.topic();

@@ -2,7 +2,7 @@
 
 use milena::consumer::OffsetReset;
 use milena::{ClientConfig, Consumer, GroupConsumer, Producer, engines};
-use milena_core::config::{ConfigError, ProducerConfig};
+use milena_core::config::{Compatibility, ConfigError, ProducerConfig};
 
 use super::NativeClientConfig;
 use crate::util::UNLIMITED;
@@ -54,8 +54,7 @@ impl NativeClientConfig {
                 .max(BUFFER_MIN)
                 .max(config.max_request_size);
             config.suspect_memory_percent = 100;
-            config.splits_out_of_order = false;
-            config.survives_id_expiry = true;
+            config.client.compatibility = Compatibility::Librdkafka;
             if let (codec @ ("gzip" | "lz4" | "zstd"), level @ 1..) =
                 (self.text("compression.type"), self.number("compression.level"))
             {

@@ -117,7 +117,8 @@ pub struct NetworkClient {
     address_family: &'static str,
     /// Whether to check that each connection leads to the broker in the metadata.
     checks_identity: bool,
-    awaits_removed_brokers: bool,
+    /// Whether requests in flight still wait for a broker that has left the metadata. Only some producers need that.
+    pub(crate) awaits_removed_brokers: bool,
     /// `None` to disable suspicions.
     suspicion_floor: Option<Duration>,
     /// How often the set of suspected nodes has changed.
@@ -186,7 +187,7 @@ impl NetworkClient {
             max_response_size: config.max_response_size,
             address_family: config.address_family,
             checks_identity: config.checks_identity(),
-            awaits_removed_brokers: config.awaits_removed_brokers,
+            awaits_removed_brokers: false,
             suspicion_floor: Some(config.suspicion_floor).filter(|floor| !floor.is_zero()),
             suspicion_changes: 0,
             backoffs: Backoffs::new(config),

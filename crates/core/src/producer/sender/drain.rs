@@ -17,7 +17,7 @@ use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
 use crate::producer::compression_job::BatchCompression;
 use crate::producer::error::encoding_fault;
-use crate::producer::partition_state::{Blocked, InFlightBatch, PartitionState};
+use crate::producer::partition_state::{Blocked, PartitionState};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_metrics::{record_request, traffic_of};
 use crate::producer::size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead};
@@ -42,7 +42,7 @@ struct Drained {
 impl Sender {
     /// Sends the ready batches to each node, as long as it accepts requests.
     pub(super) fn send_all(&mut self, turn: &mut ProducerTurn<'_>) {
-        if self.settings.idempotent && turn.state.identity().is_none() {
+        if self.settings.policy.is_idempotent() && turn.state.identity().is_none() {
             // Connect now, so that the first record does not have to wait for the connection after the producer id.
             self.connect_ready(turn);
             return;
@@ -182,7 +182,7 @@ impl Sender {
     ) -> Result<Option<(ProducerBatch, Bytes)>, NoRoom> {
         let Self { settings, accumulator, .. } = self;
         let Some(partition) = self.partitions.expected_mut(id) else { return Ok(None) };
-        if partition.blocked(settings.idempotent, settings.in_order, turn.now).is_some() {
+        if partition.blocked(settings.policy, turn.now).is_some() {
             return Ok(None);
         }
         let mut batch = match partition.next_waiting() {
@@ -252,7 +252,7 @@ impl Sender {
             versions,
             expects_response: self.settings.acks != Acks::None,
             // A repeated request is harmless: the broker ignores batches whose sequence numbers it already has.
-            may_repeat: self.settings.idempotent && !turn.state.settings.accepts_late_batches,
+            may_repeat: self.settings.policy.is_idempotent() && !turn.state.settings.accepts_late_batches,
             ..ClientRequest::new(request, self.settings.request_timeout)
         };
         let sent = turn.client.send(node, request, turn.now).ok();
@@ -266,19 +266,13 @@ impl Sender {
             }
         }
         let batches = drained.len();
-        for Drained { queue, mut batch, .. } in drained {
+        for Drained { queue, batch, .. } in drained {
             let Some(partition) = self.partitions.expected_mut(queue) else { continue };
             let Some(token) = sent else {
                 partition.requeue(batch);
                 continue;
             };
-            batch.attempts = batch.attempts.saturating_add(1);
-            batch.completion().note_sent();
-            batch.attempted_epoch = partition.leader_epoch;
-            partition.sequence.is_probing |=
-                partition.in_flight.is_empty() && !partition.sequence.is_known_to(node, turn.now);
-            let topic_id = partition.topic_id;
-            partition.in_flight.push_back(InFlightBatch { token, node, topic_id, batch });
+            partition.begin_attempt(batch, token, node, turn.now);
         }
         if let Some(token) = sent {
             self.in_flight.insert(token, InFlightProduce { node, topics, batches });
@@ -368,7 +362,7 @@ impl Sender {
         let ids = queue.map_or(&[][..], |queue| &queue.partitions);
         for partition in ids.iter().filter_map(|id| self.partitions.expected(*id)) {
             work::count(1);
-            match partition.blocked(settings.idempotent, settings.in_order, now) {
+            match partition.blocked(settings.policy, now) {
                 Some(Blocked::UntilEvent) => {}
                 Some(Blocked::Until(at)) => wake_at = wake_at.min(at),
                 None => match ready_at(partition, &settings, enough, pressure, now) {
@@ -449,7 +443,7 @@ impl Sender {
             let id = queue.partitions[place];
             let Some(partition) = partitions.expected_mut(id) else { continue };
             let is_ahead = partition.compressing || !partition.waiting.is_empty();
-            let is_blocked = partition.blocked(settings.idempotent, settings.in_order, turn.now).is_some();
+            let is_blocked = partition.blocked(settings.policy, turn.now).is_some();
             if is_ahead || is_blocked || partition.queue.oldest().is_none() {
                 continue;
             }

@@ -23,6 +23,8 @@ use super::completion::Outcome;
 use super::idempotence_manager::NOT_AUTHORIZED;
 use super::partition_queue::PartitionQueue;
 use super::partition_state::{IDEMPOTENT_IN_FLIGHT_MAX, InFlightBatch, PartitionState, Partitions};
+use super::policy::Policy;
+use super::produce_attempt::AttemptContext;
 use super::producer_state::ProducerState;
 use super::size_limits::SizeLimits;
 use super::{AppendError, ProduceError, RecordAccumulator};
@@ -48,10 +50,7 @@ const SPARE_BUFFERS_IDLE: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug)]
 struct Settings {
     acks: Acks,
-    idempotent: bool,
-    /// Whether no later batch can overtake records that are sent again (accumulator_69).
-    keeps_order: bool,
-    splits_large_batches: bool,
+    policy: Policy,
     linger: Duration,
     batch_size: usize,
     max_request_size: usize,
@@ -59,14 +58,8 @@ struct Settings {
     request_timeout: Duration,
     replication_timeout: Duration,
     delivery_timeout: Duration,
-    retries: u32,
     compression: Compression,
     compression_level: Option<i32>,
-    /// Whether max.in.flight.requests.per.connection is 1. Then each partition has at most one batch in flight.
-    in_order: bool,
-    adaptive: bool,
-    /// Whether batches in flight to a former leader may be sent to the new one.
-    resends_to_new_leader: bool,
     availability_timeout: Duration,
 }
 
@@ -74,6 +67,22 @@ impl Settings {
     /// How long a batch grows beyond batch.size. Its last record has that much less time than delivery.timeout.ms.
     fn growth_time(&self) -> Duration {
         (self.delivery_timeout / 100).max(Duration::from_millis(10)).min(self.delivery_timeout)
+    }
+
+    fn attempt_context<'a>(
+        &self,
+        accumulator: &'a RecordAccumulator,
+        turn: &'a mut ProducerTurn<'_>,
+    ) -> AttemptContext<'a> {
+        AttemptContext {
+            policy: self.policy,
+            batch_size: self.batch_size,
+            compression_level: self.compression_level,
+            pool: accumulator.pool(),
+            backoff: turn.client.backoff(),
+            state: turn.state,
+            now: turn.now,
+        }
     }
 }
 
@@ -139,13 +148,10 @@ impl Sender {
     /// Creates a sender for the batches of `accumulator`.
     pub fn new(config: &ProducerConfig, accumulator: Arc<RecordAccumulator>) -> Self {
         let client = &config.client;
-        let keeps_order = config.idempotence || client.max_in_flight == 1;
         Self {
             settings: Settings {
                 acks: config.acks,
-                idempotent: config.idempotence,
-                keeps_order,
-                splits_large_batches: keeps_order || config.splits_out_of_order,
+                policy: Policy::new(config),
                 linger: config.linger,
                 batch_size: config.batch_size,
                 max_request_size: config.max_request_size,
@@ -156,13 +162,8 @@ impl Sender {
                     timeout => timeout,
                 },
                 delivery_timeout: config.delivery_timeout,
-                retries: config.retries,
                 compression: config.compression,
                 compression_level: config.compression_level(),
-                in_order: client.max_in_flight == 1,
-                adaptive: config.partitioner_adaptive,
-                resends_to_new_leader: config.resends_to_new_leader
-                    && (config.idempotence || config.take_back_duplicates),
                 availability_timeout: config.partitioner_availability_timeout,
             },
             accumulator,
@@ -171,7 +172,7 @@ impl Sender {
             arrivals: Vec::new(),
             routes: routes::Routes::default(),
             suspected_memory: routes::SuspectedMemory::default(),
-            load: routes::PartitionerLoad::default(),
+            load: routes::PartitionerLoad::new(config.partitioner_adaptive),
             in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
             free_spare_at: Instant::FAR_FUTURE,
@@ -332,6 +333,7 @@ impl RequestManager<ProducerState> for Sender {
             return;
         }
         self.routes.check_invariants(&self.active, &self.partitions);
+        let is_idempotent = self.settings.policy.is_idempotent();
         let mut batches: BTreeMap<RequestToken, usize> = BTreeMap::new();
         for partition in self.active.iter().filter_map(|id| self.partitions.expected(*id)) {
             let PartitionState { queue, waiting, in_flight, .. } = partition;
@@ -345,10 +347,10 @@ impl RequestManager<ProducerState> for Sender {
             for sent in in_flight {
                 let node = self.in_flight.get(&sent.token).map(|request| request.node);
                 assert_eq!(node, Some(sent.node), "{queue:?}: the request of a batch in flight");
-                assert_eq!(sent.batch.sequence.is_some(), self.settings.idempotent, "{queue:?}: a sequence");
+                assert_eq!(sent.batch.sequence.is_some(), is_idempotent, "{queue:?}: a sequence");
                 *batches.entry(sent.token).or_default() += 1;
             }
-            if self.settings.idempotent {
+            if is_idempotent {
                 assert!(in_flight.len() <= IDEMPOTENT_IN_FLIGHT_MAX, "{queue:?}: too many batches in flight");
                 assert!(in_flight.iter().is_sorted_by(|a, b| a.node == b.node), "{queue:?}: two leaders");
             }
@@ -391,7 +393,7 @@ impl Sender {
             // An active queue does not report new batches. Assume that one was created now.
             next = next.min(oldest.unwrap_or(now) + timeout);
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
-            partition.resolve(turn.state);
+            partition.resolve(self.settings.policy, turn.state);
             partition.queue.stop_growth(self.settings.growth_time(), now);
             next = next.min(now + self.settings.growth_time());
         }
@@ -427,7 +429,7 @@ impl Sender {
         for id in &self.active {
             let Some(partition) = self.partitions.expected_mut(*id) else { continue };
             expire_partition(partition, error, Duration::ZERO, turn.now);
-            partition.resolve(turn.state);
+            partition.resolve(self.settings.policy, turn.state);
         }
     }
 }
@@ -451,8 +453,7 @@ fn expire_in_flight(
         }
         let cause = last_error.since(batch.created_at).or_else(|| network.unavailability(*node, now));
         let cause = cause.or_else(|| Some("the broker has not answered".into()));
-        batch.complete(Outcome::Failed(timed_out(queue, timeout, cause)));
-        sequence.lost(batch);
+        sequence.fail(batch, Outcome::Failed(timed_out(queue, timeout, cause)));
     }
     next
 }
@@ -487,8 +488,7 @@ fn expire_partition(
             continue;
         }
         let cause = partition.last_error.since(batch.created_at);
-        batch.complete(Outcome::Failed(error(&partition.queue, cause)));
-        partition.sequence.lost(batch);
+        partition.sequence.fail(batch, Outcome::Failed(error(&partition.queue, cause)));
         partition.waiting.remove(place);
     }
     if now.as_nanos() >= u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX) {

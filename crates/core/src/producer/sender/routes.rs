@@ -11,6 +11,7 @@ use crate::metadata::RefreshReason;
 use crate::network::{ConnectionState, NetworkClient, NodeId};
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::partition_state::{PartitionState, Partitions};
+use crate::producer::produce_attempt::AttemptResult;
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_state::ProducerState;
 use crate::producer::{BuiltInPartitioner, PartitionLoad};
@@ -91,7 +92,7 @@ impl Routes {
 impl Sender {
     /// Finds the leaders of partitions that have become active, or of all active partitions if the metadata has changed (field_12).
     pub(super) fn route(&mut self, turn: &mut ProducerTurn<'_>) {
-        let metadata = &mut turn.client.metadata;
+        let metadata = &turn.client.metadata;
         let changed =
             self.routes.cluster.as_ref().is_none_or(|routed| !Arc::ptr_eq(routed, metadata.cluster()));
         if changed || self.routes.are_stale {
@@ -104,7 +105,7 @@ impl Sender {
                 .nodes
                 .retain(|node, queue| !queue.partitions.is_empty() || cluster.node(*node).is_some());
             if changed {
-                self.take_back_moved(turn.state, turn.now);
+                self.take_back_moved(turn);
             }
         } else if self.routes.routed < self.active.len() {
             self.add_routes(metadata.cluster(), turn.state);
@@ -112,6 +113,7 @@ impl Sender {
         if self.routes.leaderless.is_empty() {
             return;
         }
+        let metadata = &mut turn.client.metadata;
         let mut unknown_topics: Vec<&Arc<str>> = Vec::new();
         for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.expected(*id)) {
             let topic = &partition.queue.topic;
@@ -140,14 +142,12 @@ impl Sender {
             let Some(partition) = partitions.expected_mut(*id) else { continue };
             let topic = cluster.topic(&partition.queue.topic);
             if let Some(topic) = topic {
-                partition.set_topic_id(topic.id);
+                partition.set_topic_id(topic.id, settings.policy);
             }
             let info = topic.and_then(|topic| topic.partition(partition.queue.partition));
             partition.leader = info.and_then(|info| info.leader);
             partition.leader_epoch = info.and_then(|info| info.leader_epoch);
-            if settings.idempotent {
-                partition.resolve(state);
-            }
+            partition.resolve(settings.policy, state);
             if partition.has_stale_leader_epoch() {
                 partition.leader = None;
             }
@@ -174,36 +174,33 @@ impl Sender {
     /// * The order is kept: leaders accept sequence numbers only in order, and the producer takes back all batches in flight at once. It then
     ///   sends the first one alone until it is acknowledged.
     /// * A former leader that reports itself with a newer epoch may be mistaken for the new one. It lacks batches and reports a gap. The
-    ///   producer believes this only if other brokers confirm the leader (`PartitionSequence::is_lack_confirmed`).
+    ///   producer believes this only if other brokers confirm the leader (`PartitionSequence::is_leader_confirmed`).
     /// * The producer epoch is increased only if no batch has an unknown result ([`PartitionState::resolve`]). Batches that were taken back
     ///   have an unknown result until the new leader has responded.
     ///
     /// Without idempotence both brokers may write the batch, so this requires `milena.take.back.duplicates`.
-    fn take_back_moved(&mut self, state: &mut ProducerState, now: Instant) {
-        if !self.settings.resends_to_new_leader || state.settings.accepts_late_batches {
+    fn take_back_moved(&mut self, turn: &mut ProducerTurn<'_>) {
+        if !self.settings.policy.resends_to_new_leader() || turn.state.settings.accepts_late_batches {
             return;
         }
+        let mut context = self.settings.attempt_context(&self.accumulator, turn);
+        let cause = "the partition has a new leader".into();
+        let result = AttemptResult::NoResponse { cause, is_request_oversized: false };
         let (mut partitions, mut batches) = (0, 0);
         work::count(self.active.len());
         for id in &self.active {
             let Some(partition) = self.partitions.expected_mut(*id) else { continue };
-            if !partition.has_moved() || !may_take_back(partition, self.settings.retries) {
+            if !partition.has_moved() || !may_take_back(partition, self.settings.policy.retries) {
                 continue;
             }
             partitions += 1;
-            for in_flight in std::mem::take(&mut partition.in_flight) {
+            while let Some(mut sent) = partition.in_flight.pop_front() {
                 work::count(1);
                 batches += 1;
-                take_out_of_request(&mut self.in_flight, in_flight.token);
-                let mut batch = in_flight.batch;
-                // A batch that has expired in flight has already failed. The following batches will show whether it is written.
-                if !batch.is_complete() {
-                    batch.may_be_written = true;
-                    batch.early_attempts.begin(now + self.settings.request_timeout);
-                    partition.requeue(batch);
-                }
+                take_out_of_request(&mut self.in_flight, sent.token);
+                sent.batch.early_attempts.begin(context.now + self.settings.request_timeout);
+                partition.end_attempt(sent, &result, &mut context);
             }
-            partition.resolve(state);
         }
         if batches > 0 {
             tracing::debug!(partitions, batches, "leaders moved: taking batches back");
@@ -288,6 +285,8 @@ const INTERVAL_PER_PARTITION: Duration = Duration::from_micros(50);
 /// The last values that the partitioners got.
 #[derive(Debug, Default)]
 pub(super) struct PartitionerLoad {
+    /// partitioner.adaptive.partitioning.enable.
+    is_adaptive: bool,
     /// The topics whose partitioners currently have weights.
     topics: BTreeSet<Arc<str>>,
     /// The number of changes of suspicions at the last update.
@@ -295,12 +294,18 @@ pub(super) struct PartitionerLoad {
     next_at: Instant,
 }
 
+impl PartitionerLoad {
+    pub(super) fn new(is_adaptive: bool) -> Self {
+        Self { is_adaptive, ..Self::default() }
+    }
+}
+
 /// The queue length of each partition, for the partitioner (KIP-794, `RecordAccumulator.updatePartitionLoadStats`).
 impl Sender {
     /// Gives the partitioners the queue lengths in batches, and excludes nodes that are suspected or accept no requests (unhealthy_38).
     pub(super) fn update_load(&mut self, network: &NetworkClient, now: Instant) {
         let suspects = network.any_suspected();
-        let nothing_to_do = !suspects && (!self.settings.adaptive || self.active.is_empty());
+        let nothing_to_do = !suspects && (!self.load.is_adaptive || self.active.is_empty());
         // Update immediately after a new suspicion. A record that is placed on a suspected leader stays there.
         let suspicions = network.suspicion_changes();
         let is_due = now >= self.load.next_at || self.load.as_of != suspicions;
@@ -320,7 +325,7 @@ impl Sender {
                 leader.is_none_or(|leader| !network.is_suspected(leader) && self.takes_batches(leader))
             });
             // Without partitioner.adaptive.partitioning.enable all usable partitions are equal.
-            let length = |id| lengths.get(id).copied().filter(|_| self.settings.adaptive).unwrap_or(0);
+            let length = |id| lengths.get(id).copied().filter(|_| self.load.is_adaptive).unwrap_or(0);
             let queues: Vec<(i32, u64)> = usable.map(|id| (*id, length(id))).collect();
             let all = queues.len() == topic.available.len();
             let load = if all { PartitionLoad::new(&queues) } else { PartitionLoad::for_subset(&queues) };

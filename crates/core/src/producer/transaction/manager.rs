@@ -15,9 +15,8 @@ use crate::config::ProducerConfig;
 use crate::network::{
     Lane, NodeApiVersions, NodeId, NodeStateChange, RequestFailure, RequestToken, StateChange,
 };
-use crate::producer::producer_state::{
-    CONCURRENT_BACKOFF, CONCURRENT_RETRIES, RecordHandling, TransactionProgress,
-};
+use crate::producer::policy::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES};
+use crate::producer::producer_state::{RecordHandling, TransactionProgress};
 use crate::producer::{ProduceError, ProducerIdentity, ProducerState, RecordAccumulator};
 use crate::time::Instant;
 

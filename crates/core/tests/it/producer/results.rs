@@ -1,6 +1,6 @@
 //! The result of a record needs a broker's word about its batch, also if the broker has forgotten the producer.
 
-use milena_core::config::ProducerConfig;
+use milena_core::config::{Compatibility, ProducerConfig};
 use milena_core::metadata::RefreshReason;
 use milena_core::producer::{Delivery, ProduceError};
 use milena_protocol::ErrorCode;
@@ -138,7 +138,8 @@ fn accumulator_67_batch_that_may_be_written_is_not_rebuilt() {
 #[test]
 fn accumulator_69_refused_batch_fails_if_it_can_be_overtaken() {
     for second in [INVALID_VALUE.to_owned(), "b".repeat(600)] {
-        let config = ProducerConfig { idempotence: false, splits_out_of_order: false, ..config() };
+        let mut config = ProducerConfig { idempotence: false, ..config() };
+        config.client.compatibility = Compatibility::Librdkafka;
         let mut test = Test::warm(config, 1, &[1]);
         test.logs.borrow_mut().max_batch = 500;
         let topic = test.topic();

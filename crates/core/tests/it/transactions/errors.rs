@@ -1,6 +1,6 @@
 //! What each error of each request leads to.
 
-use milena_core::config::ProducerConfig;
+use milena_core::config::Compatibility;
 
 use super::*;
 use crate::support::producer::config;
@@ -173,7 +173,8 @@ fn transaction_errors_08_expired_id_can_be_abortable() {
     let expired = ErrorCode::INVALID_PRODUCER_ID_MAPPING;
     for (version, api, code) in cases(&ALL, &[expired]) {
         for has_successor in [false, true] {
-            let config = ProducerConfig { survives_id_expiry: true, ..config() };
+            let mut config = config();
+            config.client.compatibility = Compatibility::Librdkafka;
             let mut test = TransactionTest::with_config(version, config).initialized();
             test.inject(api, Refuse(code));
             test.begin();

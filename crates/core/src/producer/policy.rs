@@ -1,0 +1,68 @@
+//! [`Policy`]: what the producer's settings mean for a batch that has to be sent again.
+
+use std::time::Duration;
+
+use crate::config::{Compatibility, ProducerConfig};
+
+/// The pause after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only writes the markers of the previous transaction.
+pub(crate) const CONCURRENT_BACKOFF: Duration = Duration::from_millis(20);
+/// After this number of short pauses, a marker's partition is probably unavailable, and the usual backoff applies.
+pub(crate) const CONCURRENT_RETRIES: u32 = 25;
+
+/// What a producer promises about the records of a partition. Each level includes the promises of those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Guarantee {
+    /// Without idempotence, a retry may write a batch twice, and later batches may overtake it.
+    Unordered,
+    /// Without idempotence, but with max.in.flight.requests.per.connection=1, so that no later batch overtakes a retry.
+    Ordered,
+    /// Batches have sequence numbers, with which the leader writes them once and in order (KIP-98).
+    Idempotent,
+    /// Like `Idempotent`, but one failed record fails its transaction, and only the coordinator starts a new epoch.
+    Transactional,
+}
+
+/// The settings that decide whether a batch is retried, split, or sent to a new leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Policy {
+    pub(crate) guarantee: Guarantee,
+    pub(crate) retries: u32,
+    compatibility: Compatibility,
+    /// milena.take.back.duplicates.
+    accepts_duplicates: bool,
+}
+
+impl Policy {
+    pub(crate) fn new(config: &ProducerConfig) -> Self {
+        let guarantee = if config.transactional_id.is_some() {
+            Guarantee::Transactional
+        } else if config.idempotence {
+            Guarantee::Idempotent
+        } else if config.client.max_in_flight == 1 {
+            Guarantee::Ordered
+        } else {
+            Guarantee::Unordered
+        };
+        Self {
+            guarantee,
+            retries: config.retries,
+            compatibility: config.client.compatibility,
+            accepts_duplicates: config.take_back_duplicates,
+        }
+    }
+
+    /// Whether batches have sequence numbers, with or without transactions.
+    pub(crate) fn is_idempotent(self) -> bool {
+        self.guarantee >= Guarantee::Idempotent
+    }
+
+    /// Whether a batch that is too large is split. If later batches can overtake the pieces, Java does that, but librdkafka does not.
+    pub(crate) fn splits_large_batches(self) -> bool {
+        self.guarantee >= Guarantee::Ordered || self.compatibility != Compatibility::Librdkafka
+    }
+
+    /// Whether batches in flight to a former leader are sent to the new one without waiting for their response.
+    pub(crate) fn resends_to_new_leader(self) -> bool {
+        self.compatibility != Compatibility::Java && (self.is_idempotent() || self.accepts_duplicates)
+    }
+}

@@ -1,0 +1,278 @@
+//! The start and the end of an attempt to send a batch. This file collects the inputs of `batch_state::decide`, and carries out its action.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+use milena_protocol::messages::PartitionProduceResponse;
+
+use super::ProduceError;
+use super::batch_state::{Action, AttemptOutcome, BatchEvent, BatchSize, BrokerError, Circumstances};
+use super::buffer_pool::BufferPool;
+use super::completion::Outcome;
+use super::error::encoding_fault;
+use super::idempotence_manager::NOT_AUTHORIZED;
+use super::partition_state::{InFlightBatch, PartitionState};
+use super::policy::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES, Guarantee, Policy};
+use super::producer_batch::ProducerBatch;
+use super::producer_state::ProducerState;
+use crate::backoff::RetryBackoff;
+use crate::invariant::bug;
+use crate::network::{NodeId, RequestToken};
+use crate::time::Instant;
+
+/// The first backoff for a partition that its leader may still be creating. It doubles until it reaches the usual one.
+const NEW_PARTITION_BACKOFF: Duration = Duration::from_millis(4);
+/// With fewer `retries`, the early ones would noticeably shorten the time for which a batch is retried.
+const NEW_PARTITION_MIN_RETRIES: u32 = 100;
+
+/// An [`AttemptOutcome`] with the details for the caller.
+#[derive(Clone, Debug)]
+pub(crate) enum AttemptResult {
+    Acknowledged { base_offset: Option<i64>, log_append_time: Option<i64> },
+    Error { response: Box<PartitionProduceResponse>, is_leader_confirmed: bool },
+    NoResponse { cause: Arc<str>, is_request_oversized: bool },
+    NotSent { cause: Arc<str> },
+}
+
+/// The parts of the producer that a partition needs at the end of an attempt.
+pub(crate) struct AttemptContext<'a> {
+    pub(crate) policy: Policy,
+    pub(crate) batch_size: usize,
+    pub(crate) compression_level: Option<i32>,
+    pub(crate) pool: &'a Arc<BufferPool>,
+    pub(crate) backoff: &'a RetryBackoff,
+    pub(crate) state: &'a mut ProducerState,
+    pub(crate) now: Instant,
+}
+
+impl PartitionState {
+    /// Notes that a sealed batch was sent to `node` in the request `token`.
+    pub(crate) fn begin_attempt(
+        &mut self,
+        mut batch: ProducerBatch,
+        token: RequestToken,
+        node: NodeId,
+        now: Instant,
+    ) {
+        batch.attempts = batch.attempts.saturating_add(1);
+        batch.completion().note_sent();
+        batch.attempted_epoch = self.leader_epoch;
+        self.sequence.is_probing |= self.in_flight.is_empty() && !self.sequence.is_known_to(node, now);
+        self.in_flight.push_back(InFlightBatch { token, node, topic_id: self.topic_id, batch });
+    }
+
+    /// Decides about a batch that was just removed from those in flight, and acts on it. Returns the action, because some actions also
+    /// concern the metadata or other partitions.
+    pub(crate) fn end_attempt(
+        &mut self,
+        InFlightBatch { node, mut batch, .. }: InFlightBatch,
+        result: &AttemptResult,
+        context: &mut AttemptContext<'_>,
+    ) -> Action {
+        // A broker may still read an earlier copy of the batch (transactions_22).
+        context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
+        let event = BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
+        let action = batch.apply(event, context.policy);
+        match action {
+            Action::Complete => {
+                self.acknowledge(&batch, result.for_records(&batch, action), node, context.now);
+            }
+            Action::Retry | Action::ConfirmLeader => {
+                batch.retry_at = context.now + retry_pause(&batch, result.code(), context);
+                self.requeue(batch);
+            }
+            Action::RetryInTurn => {
+                batch.retry_at = context.now;
+                self.requeue(batch);
+            }
+            Action::StartNewEpoch => {
+                // The first time without backoff. Then with backoff, to protect a broker that rejects every sequence.
+                batch.retry_at = match batch.attempts.checked_sub(2) {
+                    Some(failures) => context.now + context.backoff.clone().after(failures),
+                    None => context.now,
+                };
+                self.sequence.break_off();
+                self.requeue(batch);
+            }
+            Action::Split => {
+                let target = split_target(batch.size(), context.batch_size);
+                self.split(batch, target, context);
+            }
+            Action::RemoveInvalidRecords => {
+                self.remove_invalid_records(&batch, result.for_records(&batch, action), context);
+            }
+            Action::Fail => self.sequence.fail(&batch, result.for_records(&batch, action)),
+            Action::FailProducer => {
+                let error = fatal_error(result.code());
+                self.sequence.fail(&batch, Outcome::Failed(error.clone()));
+                context.state.fail(error);
+            }
+        }
+        self.resolve(context.policy, context.state);
+        action
+    }
+
+    fn circumstances(&self, batch: &ProducerBatch, context: &AttemptContext<'_>) -> Circumstances {
+        let size = if !batch.can_split() {
+            BatchSize::SingleRecord
+        } else if batch.size() > context.batch_size {
+            BatchSize::Grown
+        } else {
+            BatchSize::Normal
+        };
+        Circumstances {
+            attempts: batch.attempts.saturating_sub(batch.early_attempts.count()),
+            size,
+            has_expired: batch.is_complete(),
+            follows_pending_batch: self.has_pending_before(batch.order),
+            has_old_epoch: batch.sequence.map(|sequence| sequence.identity) != context.state.identity(),
+        }
+    }
+
+    fn acknowledge(&mut self, batch: &ProducerBatch, outcome: Outcome, node: NodeId, now: Instant) {
+        self.sequence.is_probing &= !self.is_first(batch);
+        self.sequence.acknowledged(batch.order, node, now);
+        batch.complete(outcome);
+    }
+
+    /// Replaces a batch by waiting batches of at most `target` bytes before compression.
+    pub(crate) fn split(&mut self, mut batch: ProducerBatch, target: usize, context: &AttemptContext<'_>) {
+        let size = batch.size();
+        let sealed = batch.seal(context.pool, context.state.is_transactional());
+        match sealed.and_then(|_| batch.split(target, context.compression_level, context.pool)) {
+            Ok(pieces) => {
+                tracing::debug!(?self.queue, size, pieces = pieces.len(), "the batch was too large: split");
+                pieces.into_iter().for_each(|piece| self.requeue(piece));
+            }
+            Err(error) => {
+                let (topic, partition) = (Arc::clone(&self.queue.topic), self.queue.partition);
+                let cause =
+                    format!("the batch is too large for the broker and cannot be split: {error}").into();
+                let error = ProduceError::Encoding { topic, partition, cause, fault: encoding_fault(&error) };
+                self.sequence.fail(&batch, Outcome::Failed(error));
+            }
+        }
+    }
+
+    fn remove_invalid_records(
+        &mut self,
+        batch: &ProducerBatch,
+        failure: Outcome,
+        context: &AttemptContext<'_>,
+    ) {
+        // Fewer records leave a gap before the next batch.
+        self.sequence.break_off();
+        if let Outcome::Refused { code, records } = &failure
+            && let Ok(valid) = batch.remove_invalid(*code, records, context.compression_level, context.pool)
+        {
+            return self.requeue(valid);
+        }
+        bug!("cannot remove the invalid records from a batch of {:?}", self.queue);
+        batch.complete(failure);
+    }
+}
+
+impl AttemptResult {
+    /// The broker's error, if it has returned one.
+    pub(crate) fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::Error { response, .. } => Some(response.error_code),
+            _ => None,
+        }
+    }
+
+    fn outcome(&self, batch: &ProducerBatch) -> AttemptOutcome {
+        match *self {
+            Self::Acknowledged { .. } => AttemptOutcome::Acknowledged,
+            Self::Error { ref response, is_leader_confirmed } => AttemptOutcome::Error(BrokerError {
+                code: response.error_code,
+                names_some_records: (1..batch.records as usize)
+                    .contains(&invalid_records(batch, response).len()),
+                has_log_start_offset: response.log_start_offset >= 0,
+                is_leader_confirmed,
+            }),
+            Self::NoResponse { is_request_oversized, .. } => {
+                AttemptOutcome::NoResponse { is_request_oversized }
+            }
+            Self::NotSent { .. } => AttemptOutcome::NotSent,
+        }
+    }
+
+    /// The result for the records, if the batch ends with this attempt.
+    fn for_records(&self, batch: &ProducerBatch, action: Action) -> Outcome {
+        let (topic, partition) = (|| Arc::clone(batch.completion().topic()), batch.completion().partition());
+        Outcome::Failed(match self {
+            &Self::Acknowledged { base_offset, log_append_time } => {
+                return Outcome::Acknowledged { base_offset, log_append_time };
+            }
+            // The broker has reported a duplicate, without its offset.
+            Self::Error { .. } if action == Action::Complete => {
+                return Outcome::Acknowledged { base_offset: None, log_append_time: None };
+            }
+            Self::Error { response, .. } => {
+                let (code, records) = (response.error_code, invalid_records(batch, response));
+                if !records.is_empty() {
+                    return Outcome::Refused { code, records: records.into_iter().collect() };
+                }
+                let message = response.error_message.as_deref().map(Arc::from);
+                ProduceError::Refused { topic: topic(), partition, code, message }
+            }
+            Self::NoResponse { cause, .. } => {
+                ProduceError::Disconnected { topic: topic(), partition, cause: Arc::clone(cause) }
+            }
+            Self::NotSent { cause } => {
+                ProduceError::Unusable { topic: topic(), partition, cause: Arc::clone(cause) }
+            }
+        })
+    }
+}
+
+/// The size of the pieces of a batch that a broker has refused.
+pub(crate) fn split_target(size: usize, batch_size: usize) -> usize {
+    if size > batch_size { batch_size } else { size / 2 }.max(1)
+}
+
+/// The backoff before the next attempt. No age is checked here, because the Sender fails waiting batches when they expire (accumulator_27).
+fn retry_pause(batch: &ProducerBatch, code: Option<ErrorCode>, context: &AttemptContext<'_>) -> Duration {
+    let (policy, retries) = (context.policy, batch.attempts.saturating_sub(1));
+    // The clone gives all batches of a request the same jitter, so that they are sent again in one request.
+    let usual = context.backoff.clone().after(retries);
+    match code {
+        Some(ErrorCode::CONCURRENT_TRANSACTIONS)
+            if policy.guarantee == Guarantee::Transactional && batch.attempts <= CONCURRENT_RETRIES =>
+        {
+            CONCURRENT_BACKOFF
+        }
+        // Kafka announces a new partition some milliseconds before its leader has the log (accumulator_25).
+        Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            if (batch.order, batch.attempted_epoch) == (0, Some(0))
+                && policy.retries.saturating_sub(batch.attempts) >= NEW_PARTITION_MIN_RETRIES =>
+        {
+            usual.min(NEW_PARTITION_BACKOFF * 2_u32.saturating_pow(retries))
+        }
+        _ => usual,
+    }
+}
+
+/// The broker's message for each record that it has named as invalid, by index (KIP-467).
+fn invalid_records(
+    batch: &ProducerBatch,
+    response: &PartitionProduceResponse,
+) -> BTreeMap<u32, Option<Arc<str>>> {
+    let records = response.record_errors.iter().filter_map(|error| {
+        let index = u32::try_from(error.batch_index).ok().filter(|index| *index < batch.records)?;
+        let message = error.batch_index_error_message.as_deref().or(response.error_message.as_deref());
+        Some((index, message.map(Arc::from)))
+    });
+    records.collect()
+}
+
+fn fatal_error(code: Option<ErrorCode>) -> ProduceError {
+    let cause = match code {
+        Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => NOT_AUTHORIZED,
+        _ => "another producer with the same id has a newer epoch: this one is fenced off",
+    };
+    ProduceError::Fatal { code, cause: cause.into() }
+}
