@@ -149,10 +149,15 @@ impl PartitionState {
 
     /// Whether the Sender has nothing to do or to wait for.
     pub(crate) fn is_idle(&self) -> bool {
-        self.waiting.is_empty()
-            && self.in_flight.is_empty()
-            && !self.compressing
-            && self.queue.oldest().is_none()
+        self.in_flight.is_empty() && !self.has_pending_records()
+    }
+
+    /// Whether a record still waits for its result. A batch that has expired in flight does not.
+    pub(crate) fn has_pending_records(&self) -> bool {
+        !self.waiting.is_empty()
+            || self.in_flight.iter().any(|sent| !sent.batch.is_complete())
+            || self.compressing
+            || self.queue.oldest().is_some()
     }
 
     /// The node with the latest batch in flight.

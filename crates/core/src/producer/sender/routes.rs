@@ -114,16 +114,15 @@ impl Sender {
             return;
         }
         let metadata = &mut turn.client.metadata;
-        let mut unknown_topics: Vec<&Arc<str>> = Vec::new();
-        for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.expected(*id)) {
-            let topic = &partition.queue.topic;
-            if metadata.cluster().topic(topic).is_none() && !unknown_topics.contains(&topic) {
-                unknown_topics.push(topic);
-            }
-        }
         if changed {
-            for topic in unknown_topics {
-                metadata.add_topic(topic, turn.now);
+            for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.expected(*id)) {
+                // The request may create the topic. A partition stays active for a while after its last record, and must not bring a
+                // deleted topic back then (metadata_65).
+                if partition.has_pending_records()
+                    && metadata.cluster().topic(&partition.queue.topic).is_none()
+                {
+                    metadata.add_topic(&partition.queue.topic, turn.now);
+                }
             }
         }
         // Do not request again while a refresh is pending: the response to the first request would no longer count.

@@ -302,8 +302,7 @@ fn metadata_65_idle_producer_creates_no_deleted_topic() {
 }
 
 #[test]
-#[ignore = "known defect: the Sender asks for the topics of all active partitions, also of those without a waiting record"]
-fn deleted_topic_is_not_created_within_linger_after_the_last_record() {
+fn metadata_65_deleted_topic_is_not_created_within_linger_after_the_last_record() {
     let mut test = Test::warm(ProducerConfig { linger: secs(3), ..config() }, 1, &[1]);
     create_on_request(&mut test);
     test.harness.peer.cluster.topics.remove("t");
@@ -313,8 +312,7 @@ fn deleted_topic_is_not_created_within_linger_after_the_last_record() {
 }
 
 #[test]
-#[ignore = "known defect: the Sender asks for the topics of all active partitions, also of those without a waiting record"]
-fn deleted_topic_is_not_created_for_a_batch_that_has_expired_in_flight() {
+fn metadata_65_deleted_topic_is_not_created_for_a_batch_that_has_expired_in_flight() {
     let mut config = ProducerConfig { delivery_timeout: secs(30), ..config() };
     config.client.metadata_max_age = secs(1);
     let mut test = Test::warm(config, 2, &[2]);
