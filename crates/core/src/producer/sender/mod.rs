@@ -46,6 +46,9 @@ type ProducerTurn<'a> = Turn<'a, ProducerState>;
 /// A producer that has sent nothing for this time frees its unused buffers.
 const SPARE_BUFFERS_IDLE: Duration = Duration::from_secs(10);
 
+/// The longest time between two renewals of a topic with queued records. It is well below the minimum of metadata.max.idle.ms.
+const TOPIC_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The part of [`ProducerConfig`] that the Sender needs in each turn.
 #[derive(Clone, Copy, Debug)]
 struct Settings {
@@ -67,6 +70,11 @@ impl Settings {
     /// How long a batch grows beyond batch.size. Its last record has that much less time than delivery.timeout.ms.
     fn growth_time(&self) -> Duration {
         (self.delivery_timeout / 100).max(Duration::from_millis(10)).min(self.delivery_timeout)
+    }
+
+    /// The longest time between two calls of `Sender::expire` while a partition is active.
+    fn check_interval(&self) -> Duration {
+        self.growth_time().min(TOPIC_RENEWAL_INTERVAL)
     }
 
     fn attempt_context<'a>(
@@ -128,7 +136,7 @@ pub struct Sender {
     load: routes::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
-    /// The earliest time at which a batch can expire, or must stop growing.
+    /// The earliest time at which a batch can expire or must stop growing, or its topic must be renewed.
     next_expiry: Instant,
     /// When to free the unused buffers, if nothing is sent before.
     free_spare_at: Instant,
@@ -218,7 +226,7 @@ impl Sender {
         self.accumulator.take_active(&mut arrivals);
         for queue in arrivals.drain(..) {
             let oldest = queue.oldest().unwrap_or(now);
-            self.next_expiry = self.next_expiry.min(oldest + self.settings.growth_time());
+            self.next_expiry = self.next_expiry.min(oldest + self.settings.check_interval());
             self.active.push(queue.id);
             self.partitions.add(queue);
         }
@@ -376,7 +384,7 @@ impl Drop for Sender {
 
 /// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (accumulator_27).
 impl Sender {
-    /// Fails expired batches and calculates when the next one expires.
+    /// Fails expired batches, stops the growth of old ones, and keeps the topics of the others from expiring. Sets `next_expiry`.
     fn expire(&mut self, turn: &mut ProducerTurn<'_>) {
         let (client, now) = (&*turn.client, turn.now);
         let timeout = self.settings.delivery_timeout;
@@ -395,7 +403,13 @@ impl Sender {
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
             partition.resolve(self.settings.policy, turn.state);
             partition.queue.stop_growth(self.settings.growth_time(), now);
-            next = next.min(now + self.settings.growth_time());
+            // A record that goes into an open batch reads no clock, so its caller cannot renew the topic (metadata_10).
+            if partition.has_pending_records()
+                && let Some(topic) = client.metadata.cluster().topic(&partition.queue.topic)
+            {
+                topic.touch(now);
+            }
+            next = next.min(now + self.settings.check_interval());
         }
         self.next_expiry = next;
     }

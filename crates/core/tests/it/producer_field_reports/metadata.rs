@@ -331,8 +331,7 @@ fn metadata_65_deleted_topic_is_not_created_for_a_batch_that_has_expired_in_flig
 
 /// The leader is down, so all records go into one open batch.
 #[test]
-#[ignore = "known defect: only a new batch renews the expiry of its topic"]
-fn topic_does_not_expire_while_records_are_added_to_an_open_batch() {
+fn metadata_10_topic_does_not_expire_while_records_are_added_to_an_open_batch() {
     let mut config = config();
     config.client.metadata_max_idle = secs(5);
     let mut test = Test::warm(config, 2, &[2]);
