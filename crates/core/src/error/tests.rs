@@ -106,7 +106,7 @@ fn append_errors() -> [AppendError; 6] {
     ]
 }
 
-fn produce_errors() -> [ProduceError; 12] {
+fn produce_errors() -> [ProduceError; 13] {
     let (topic, partition, code) = (|| Arc::from("t"), 3, ErrorCode::INVALID_RECORD);
     [
         ProduceError::Refused {
@@ -118,6 +118,7 @@ fn produce_errors() -> [ProduceError; 12] {
         ProduceError::InvalidRecord { topic: topic(), partition, code, message: "no key".into() },
         ProduceError::BatchMate { topic: topic(), partition, code },
         ProduceError::TimedOut { topic: topic(), partition, timeout: SECOND, cause: None },
+        ProduceError::PartitionDeleted { topic: topic(), partition, count: 2 },
         ProduceError::TransactionAborted,
         ProduceError::Disconnected { topic: topic(), partition, cause: "reset".into() },
         ProduceError::Unusable { topic: topic(), partition, cause: "too old".into() },

@@ -5,6 +5,7 @@
 
 mod doubt;
 mod merge;
+mod new_topic_ids;
 mod rebootstrap;
 mod refresh;
 mod refresh_schedule;
@@ -30,6 +31,7 @@ pub use wait::{AuthenticationWatch, MetadataError, MetadataWait};
 
 use self::doubt::{ResponseSource, ResponseTrust};
 use self::merge::Merge;
+use self::new_topic_ids::NewTopicIds;
 use self::rebootstrap::BootstrapList;
 use self::refresh_schedule::RefreshSchedule;
 use self::view::{AuthenticationFailures, Shared};
@@ -93,6 +95,7 @@ pub struct Metadata {
     trust: ResponseTrust,
     /// The addresses for a rebootstrap.
     bootstrap: BootstrapList,
+    new_ids: NewTopicIds,
     next_log_at: Instant,
 }
 
@@ -123,6 +126,7 @@ impl Metadata {
             refresh: RefreshSchedule::new(config, seed, now),
             trust: ResponseTrust::default(),
             bootstrap,
+            new_ids: NewTopicIds::default(),
             next_log_at: now,
         }
     }
@@ -164,6 +168,12 @@ impl Metadata {
     /// Whether a broker has reported another id for a topic, which the view does not have yet.
     pub(crate) fn may_be_recreated(&self, topic: &str) -> bool {
         self.trust.doubts.former_ids.is_in_doubt(topic)
+    }
+
+    /// Whether two responses in a row have had the id that the view has for this topic, from two brokers if possible (metadata_64).
+    pub(crate) fn is_topic_id_confirmed(&self, topic: &str) -> bool {
+        self.view.cluster.topic(topic).is_some_and(|topic| !topic.id.is_zero())
+            && !self.new_ids.contains(topic)
     }
 
     /// The number of successful updates.
@@ -369,6 +379,7 @@ impl Metadata {
             api_version,
             partial: planned.partial,
         };
+        let source = merge.source;
         let merged = merge.run(response);
         let has_doubts = merged.has_doubts();
         self.wanted.plan_creations(planned.topics.as_deref().unwrap_or_default(), |topic| {
@@ -376,6 +387,7 @@ impl Metadata {
                 && merged.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         });
         self.log_errors(&merged.topic_errors, now);
+        self.new_ids.note_response(response, &self.view.cluster, &merged.cluster, source);
         self.view.cluster = Arc::new(merged.cluster);
         self.change.add(merged.change);
         self.view.topic_errors = Arc::new(merged.topic_errors);

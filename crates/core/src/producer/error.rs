@@ -157,6 +157,18 @@ pub enum ProduceError {
         /// The last error.
         cause: Option<Arc<str>>,
     },
+    /// The topic was deleted and created again without this partition. The former topic may have had the record.
+    #[error(
+        "{topic}-{partition}: the partition no longer exists: the topic was deleted and created again with the partitions [0, {count})"
+    )]
+    PartitionDeleted {
+        /// The topic.
+        topic: Arc<str>,
+        /// The partition.
+        partition: i32,
+        /// The number of partitions of the new topic.
+        count: usize,
+    },
     /// transaction.timeout.ms has passed.
     #[error(
         "{topic}-{partition}: timed out after `transaction.timeout.ms` ({timeout:?}) waiting for {waited_for}"
@@ -242,6 +254,7 @@ impl ProduceError {
             Self::Fatal { code, .. } => *code,
             Self::Authentication { failure, .. } => failure.code,
             Self::TimedOut { .. }
+            | Self::PartitionDeleted { .. }
             | Self::TransactionTimedOut { .. }
             | Self::TransactionAborted
             | Self::Disconnected { .. }
@@ -259,6 +272,7 @@ impl ProduceError {
             | Self::BatchMate { code, .. }
             | Self::Fatal { code: Some(code), .. } => ErrorKind::of(*code),
             Self::TimedOut { .. } => ErrorKind::Timeout,
+            Self::PartitionDeleted { .. } => ErrorKind::UnknownPartition,
             Self::Disconnected { .. } => ErrorKind::Unreachable,
             Self::Encoding { fault: Fault::Caller, .. } => ErrorKind::Config,
             Self::Encoding { .. } | Self::DriverLost => ErrorKind::Bug,
@@ -274,6 +288,8 @@ impl ProduceError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_retriable(),
+            // The partitioner then chooses among the partitions of the new topic.
+            Self::PartitionDeleted { .. } => true,
             Self::BatchMate { .. }
             | Self::TimedOut { .. }
             | Self::TransactionTimedOut { .. }
@@ -301,7 +317,9 @@ impl ProduceError {
             }
             Self::DriverLost => Fault::Bug,
             Self::Disconnected { .. } | Self::Unusable { .. } => Fault::Peer,
-            Self::TransactionTimedOut { .. } | Self::TimedOut { .. } => Fault::Environment,
+            Self::TransactionTimedOut { .. } | Self::TimedOut { .. } | Self::PartitionDeleted { .. } => {
+                Fault::Environment
+            }
         }
     }
 }
@@ -321,6 +339,7 @@ impl Error {
             | ProduceError::InvalidRecord { topic, partition, .. }
             | ProduceError::BatchMate { topic, partition, .. }
             | ProduceError::TimedOut { topic, partition, .. }
+            | ProduceError::PartitionDeleted { topic, partition, .. }
             | ProduceError::TransactionTimedOut { topic, partition, .. }
             | ProduceError::Disconnected { topic, partition, .. }
             | ProduceError::Authentication { topic, partition, .. }

@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ProducerTurn, Sender, take_out_of_request};
+use super::{ProducerTurn, Sender, expire_partition, take_out_of_request};
 use crate::cluster::Cluster;
 use crate::config::Acks;
 use crate::metadata::RefreshReason;
 use crate::network::{ConnectionState, NetworkClient, NodeId};
 use crate::producer::buffer_pool::QueueId;
+use crate::producer::partition_queue::PartitionQueue;
 use crate::producer::partition_state::{PartitionState, Partitions};
 use crate::producer::produce_attempt::AttemptResult;
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_state::ProducerState;
-use crate::producer::{BuiltInPartitioner, PartitionLoad};
+use crate::producer::{BuiltInPartitioner, PartitionLoad, ProduceError};
 use crate::time::Instant;
 use crate::work;
 
@@ -113,6 +114,7 @@ impl Sender {
         if self.routes.leaderless.is_empty() {
             return;
         }
+        self.fail_deleted_partitions(turn);
         let metadata = &mut turn.client.metadata;
         if changed {
             for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.expected(*id)) {
@@ -131,6 +133,30 @@ impl Sender {
         }
     }
 
+    /// Fails the records for partitions that their topic lacks since it was created again, because waiting cannot help them (metadata_72).
+    ///
+    /// With the same id, a missing partition means outdated metadata, because a topic never loses partitions. A batch in flight fails only
+    /// after its attempt has ended, because the former topic may still acknowledge it.
+    fn fail_deleted_partitions(&mut self, turn: &mut ProducerTurn<'_>) {
+        let metadata = &turn.client.metadata;
+        for id in &self.routes.leaderless {
+            let Some(partition) = self.partitions.expected_mut(*id) else { continue };
+            let Some(topic) = metadata.cluster().topic(&partition.queue.topic) else { continue };
+            if topic.partition(partition.queue.partition).is_none()
+                && topic.id != partition.topic_id
+                && metadata.is_topic_id_confirmed(&topic.name)
+            {
+                let error = |queue: &PartitionQueue, _| ProduceError::PartitionDeleted {
+                    topic: Arc::clone(&queue.topic),
+                    partition: queue.partition,
+                    count: topic.partitions.len(),
+                };
+                expire_partition(partition, error, Duration::ZERO, turn.now);
+                partition.resolve(self.settings.policy, turn.state);
+            }
+        }
+    }
+
     /// Adds the routes of the active partitions that have none.
     fn add_routes(&mut self, cluster: &Cluster, state: &mut ProducerState) {
         let Self { routes, partitions, active, settings, .. } = self;
@@ -140,10 +166,11 @@ impl Sender {
         for id in new {
             let Some(partition) = partitions.expected_mut(*id) else { continue };
             let topic = cluster.topic(&partition.queue.topic);
-            if let Some(topic) = topic {
+            let info = topic.and_then(|topic| topic.partition(partition.queue.partition));
+            // A partition that the topic lacks keeps the id of the topic that had it.
+            if let (Some(topic), Some(_)) = (topic, info) {
                 partition.set_topic_id(topic.id, settings.policy);
             }
-            let info = topic.and_then(|topic| topic.partition(partition.queue.partition));
             partition.leader = info.and_then(|info| info.leader);
             partition.leader_epoch = info.and_then(|info| info.leader_epoch);
             partition.resolve(settings.policy, state);

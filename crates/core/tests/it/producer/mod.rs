@@ -1,6 +1,7 @@
 //! Tests of the whole producer with simulated brokers in virtual time.
 
 mod decisions;
+mod deleted_partitions;
 mod links;
 mod metrics;
 mod results;
