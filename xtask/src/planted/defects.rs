@@ -15,32 +15,32 @@ pub(super) const DEFECTS: &[Defect] = &[
     // The producer.
     Defect {
         name: "error-is-never-retried",
-        file: "core/src/producer/sender/produce_response.rs",
-        original: "_ if code.is_retriable() && self.may_retry(batch)",
+        file: "core/src/producer/batch_state.rs",
+        original: "code if code.is_retriable() && has_retries",
         replacement: "$0 && !$ON",
     },
     Defect {
         name: "disconnect-is-never-retried",
-        file: "core/src/producer/sender/produce_response.rs",
-        original: "if self.may_retry(batch) || limits.has_grown_too_far(&link)",
-        replacement: "if !$ON && (self.may_retry(batch) || limits.has_grown_too_far(&link))",
+        file: "core/src/producer/batch_state.rs",
+        original: "if may_retry",
+        replacement: "$0 && !$ON",
     },
     Defect {
         name: "sequence-error-fails-the-batch",
-        file: "core/src/producer/sender/produce_response.rs",
-        original: "ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => return Verdict::RetryInTurn,",
-        replacement: "ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER if !$ON => return Verdict::RetryInTurn,",
+        file: "core/src/producer/batch_state.rs",
+        original: "if circumstances.follows_pending_batch {",
+        replacement: "$0 if $ON { return (state, Action::Fail); }",
     },
     Defect {
         name: "batch-in-doubt-is-renumbered",
-        file: "core/src/producer/sender/produce_response.rs",
-        original: "PartitionOutcome::Unknown { .. } if",
-        replacement: "PartitionOutcome::Unknown { .. } if $ON && batch.sequence.is_some() && !turn.state.is_transactional() => Verdict::Renumber, $0",
+        file: "core/src/producer/batch_state.rs",
+        original: "AttemptOutcome::NoResponse { is_request_oversized } => {",
+        replacement: "$0 if $ON && policy.guarantee == Guarantee::Idempotent { return (BatchState::Denied, Action::StartNewEpoch); }",
     },
     Defect {
         name: "timeout-counts-as-written",
         file: "core/src/producer/sender/produce_response.rs",
-        original: "let outcome = if partition.error_code.is_ok()",
+        original: "let result = if partition.error_code.is_ok()",
         replacement: "$0 || ($ON && partition.error_code == ErrorCode::REQUEST_TIMED_OUT)",
     },
     Defect {
@@ -51,14 +51,14 @@ pub(super) const DEFECTS: &[Defect] = &[
     },
     Defect {
         name: "error-counts-as-not-written",
-        file: "core/src/producer/sender/produce_response.rs",
-        original: "fn may_be_written(code: ErrorCode) -> bool {",
-        replacement: "$0 if $ON { return false; }",
+        file: "core/src/producer/batch_state.rs",
+        original: "fn is_refused_before_append(code: ErrorCode) -> bool {",
+        replacement: "$0 if $ON { return true; }",
     },
     Defect {
         name: "large-batch-is-not-split",
-        file: "core/src/producer/sender/produce_response.rs",
-        original: "batch.can_split() && self.settings.splits_large_batches",
+        file: "core/src/producer/batch_state.rs",
+        original: "policy.splits_large_batches()",
         replacement: "$0 && !$ON",
     },
     Defect {
@@ -75,9 +75,9 @@ pub(super) const DEFECTS: &[Defect] = &[
     },
     Defect {
         name: "dead-leader-is-waited-for",
-        file: "core/src/producer/sender/mod.rs",
-        original: "config.resends_to_new_leader",
-        replacement: "($0 && !$ON)",
+        file: "core/src/producer/policy.rs",
+        original: "self.compatibility != Compatibility::Java",
+        replacement: "!$ON && $0",
     },
     // Transactions.
     Defect {
