@@ -70,6 +70,9 @@ pub(crate) fn is_finished(history: &History, now: Duration) -> bool {
 /// The records that the group must deliver, and that no program has accepted or rejected, with their excuses.
 fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excuse>)> {
     let is_handled = |record: &QueuedRecord| !record.accepted_on.is_empty() || !record.rejected_on.is_empty();
+    // A new cluster lacks the group's share.auto.offset.reset. Only its own topics still exist.
+    let wiped_at = history.cluster.wipes.last();
+    let starts_at_beginning = rules.starts_at_beginning && wiped_at.is_none();
     let mut started = None;
     let mut all = written(history, &[TOPIC, LEDGER]);
     let firsts = first_unknown(&all);
@@ -77,7 +80,7 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
         let (record, partition) =
             (history.share.records.get(&written.id), Some((written.topic_id, written.id.partition)));
         let is_added = history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
-        if rules.starts_at_beginning || is_added || record.is_some() {
+        if starts_at_beginning || is_added || record.is_some() {
             started = partition;
         }
         started == partition
@@ -85,10 +88,11 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
             && (written.fate == Fate::Committed || !rules.is_read_committed)
             && written.is_kept(history)
     });
+    let since = wiped_at.map_or(Duration::ZERO, |at| *at + Duration::from_millis(1));
     let excuse = |written: &Written| {
         // A group without a state starts again where share.auto.offset.reset says.
-        let restart = history.lost_state(SHARE_STATE_TOPIC, Duration::ZERO, Duration::MAX);
-        written.blocked_by(history, &firsts).or(restart.filter(|_| !rules.starts_at_beginning))
+        let restart = history.lost_state(SHARE_STATE_TOPIC, since, Duration::MAX);
+        written.blocked_by(history, &firsts).or(restart.filter(|_| !starts_at_beginning))
     };
     all.iter().map(|written| (*written, excuse(written))).collect()
 }
