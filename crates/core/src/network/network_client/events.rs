@@ -193,6 +193,7 @@ impl NetworkClient {
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
+        let step_timeout = self.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         let body = match channel.in_flight.next_to_answer() {
@@ -214,6 +215,8 @@ impl NetworkClient {
         let response = response_to(&request, body, self.max_response_size);
         state.answered(&request, self.suspicion_floor, now);
         if request.is_handshake() {
+            // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
+            state.setup_deadline = now + step_timeout;
             // This does not end a suspicion: a broker that answers may still fail the handshake.
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {

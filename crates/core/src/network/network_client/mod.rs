@@ -639,7 +639,7 @@ impl NetworkClient {
         }
     }
 
-    /// The timeout of a handshake: the shorter one of the connection setup timeout and request.timeout.ms.
+    /// The timeout of each step of a handshake: the shorter one of the connection setup timeout and request.timeout.ms.
     fn handshake_timeout(&self) -> Duration {
         self.backoffs.setup_base().min(self.request_timeout)
     }
