@@ -12,7 +12,8 @@ use super::liveness::RECOVERY;
 use super::producers::{Conditions, LATENESS_MAX, on_the_wire};
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    Excuse, Failure, History, Outcome, OutputRecord, ProducerHistory, Queued, RecordId, Sent, TOPIC,
+    Excuse, Failure, History, Outcome, OutputRecord, ProduceAttempt, ProducerHistory, Queued, RecordId, Sent,
+    TOPIC,
 };
 
 /// The time in which a healthy cluster acknowledges the largest burst.
@@ -31,7 +32,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                     None => failed.has_reason_in_transaction(queued),
                 };
                 let violation = (!has_reason).then(|| format!("failed without a reason: {id:?}: {sent:?}"));
-                verdict.judge(Check::FailureReasons, None, violation);
+                let excuse = (!has_reason && failed.is_refused_piece()).then_some(Excuse::SplitInDoubt);
+                verdict.judge(Check::FailureReasons, excuse, violation);
             }
             if let Some(conditions) = conditions
                 && !is_self_inflicted(conditions, sent, failure)
@@ -113,10 +115,26 @@ impl FailedRecord<'_> {
         }
     }
 
+    /// Whether the record has failed with a piece of a batch that may have been written whole (accumulator_62).
+    fn is_refused_piece(&self) -> bool {
+        let is_too_large = |attempt: &ProduceAttempt| {
+            matches!(
+                attempt.response,
+                Some((_, ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE))
+            )
+        };
+        self.failure.code == Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
+            && self.failure.maybe_written
+            && self.sent.attempts.iter().skip(1).any(is_too_large)
+    }
+
     /// delivery.timeout.ms counts for a batch, from its first record on. That record has timed out too, after this one was queued.
     fn has_reached_deadline(&self, queued: Queued, delivery_timeout: Duration) -> bool {
+        let request = |sent: &Sent| sent.attempts.first().map(|attempt| (attempt.at, attempt.partition));
         self.history.sent_by(self.id.producer).any(|first| {
             let may_share_batch = match &first.outcome {
+                // The batch keeps its deadline if it is split, or loses its invalid records.
+                _ if request(first).is_some() && request(first) == request(self.sent) => true,
                 Some((at, Outcome::Failed(failure))) => {
                     *at >= queued.at
                         && (failure.kind, failure.partition) == (ErrorKind::Timeout, self.failure.partition)
@@ -162,6 +180,11 @@ impl FailedRecord<'_> {
         // A batch that is too large is sent again until it expires, and the batches behind it wait for it.
         if machine.oversized_requests.iter().any(|at| (self.sent.at..=self.at).contains(at)) {
             return Some(Excuse::RequestTooLarge);
+        }
+        // A program may notice only much later that its producer has failed.
+        let mut injected = self.history.injected_into(self.id.producer, Duration::ZERO, self.at);
+        if self.failure.is_fatal && injected.any(|error| Some(error.code) == self.failure.code) {
+            return Some(Excuse::InjectedError);
         }
         self.has_lost_its_partition().then_some(Excuse::TopicRecreated)
     }

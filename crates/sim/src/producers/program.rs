@@ -183,6 +183,8 @@ async fn end(
     note!(ledger.sim.trace, "c{} ends its producer: {ending:?}", ledger.id);
     let (Ending::Close(grace) | Ending::DropClose(grace)) = ending else {
         ledger.sim.visit("a producer was dropped without close");
+        let deadline = ledger.sim.now() + ledger.plan.config.delivery_timeout;
+        ledger.update_machine(|machine| machine.close_deadlines.insert(session.client, deadline));
         return Some(collector);
     };
     let deadline = ledger.sim.now() + grace;

@@ -134,7 +134,7 @@ impl Writer {
             if count % pause_every == 0 {
                 sleep(pause).await;
             }
-            let Some(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
+            let Ok(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
             let now = session.ledger.sim.now();
             match style {
                 SendStyle::AwaitEach => session.note_delivery(draft.id, &delivery.await, now),
@@ -150,8 +150,7 @@ impl Writer {
         }
     }
 
-    /// Returns `None` if the record is not queued.
-    pub(super) async fn send(&self, draft: &Draft, is_try: bool) -> Option<Delivery> {
+    async fn send(&self, draft: &Draft, is_try: bool) -> Result<Delivery> {
         let ledger = &self.session.ledger;
         let (record, from) = (draft.begin(ledger), ledger.sim.now());
         let result = if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
@@ -160,7 +159,7 @@ impl Writer {
             Ok(_) => self.session.note_queued(draft.id),
             Err(error) => self.session.note_refused(draft.id, error),
         }
-        result.ok()
+        result
     }
 
     async fn send_all(&self, drafts: &[Draft]) {
@@ -225,7 +224,7 @@ impl Writer {
         let mut are_delivered = true;
         for partition in 0..partitions?.len() {
             let draft = self.records.plain(i32::try_from(partition).ok());
-            let Some(delivery) = self.send(&draft, false).await else { return Ok(false) };
+            let delivery = self.send(&draft, false).await?;
             let from = ledger.sim.now();
             // The partition may be one of a deleted topic.
             let Ok(result) = timeout(ledger.plan.recovery_time().max(RECOVERY), delivery).await else {
