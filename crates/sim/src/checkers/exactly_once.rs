@@ -257,20 +257,34 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     }
     let (starts, lost_state) =
         (starts(history), lost_state(TRANSACTIONS_TOPIC).or(lost_state(OFFSETS_TOPIC)));
-    // The partitions in which a later input has a result, so that the processors have skipped an input and are not stuck before it.
-    let mut passed = BTreeSet::new();
-    for input in all.iter().rev().filter(|input| input.topic != OUTPUT && input.fate == Fate::Committed) {
-        let (partition, mut excuse) = ((input.topic_id, input.id.partition), touched.get(&input.id).copied());
+    // By partition: the offsets of the first and of the last input with a result.
+    let inputs = || all.iter().filter(|input| input.topic != OUTPUT && input.fate == Fate::Committed);
+    let mut spans = BTreeMap::new();
+    for Written { topic_id, id, .. } in inputs().filter(|input| processed.contains(&input.id)) {
+        let (first, last) = spans.entry((*topic_id, id.partition)).or_insert((id.offset, id.offset));
+        (*first, *last) = (id.offset.min(*first), id.offset.max(*last));
+    }
+    for input in inputs() {
+        let (span, touched) =
+            (spans.get(&(input.topic_id, input.id.partition)), touched.get(&input.id).copied());
         if processed.contains(&input.id) {
-            passed.insert(partition);
-            verdict.judge(Check::ExactlyOnce, excuse, None);
-        } else if is_owed(history, &starts, input) {
-            excuse = excuse.or(cut_off.contains(&input.id).then_some(Excuse::LostCoordinatorState));
-            excuse = excuse.or_else(|| excuse_skipped(history, input));
+            verdict.judge(Check::ExactlyOnce, touched, None);
+            verdict.judge(Check::TransactionsEnd, None, None);
+        } else if is_owed(history, &starts, span.map(|(first, _)| *first), input) {
+            let excuse = touched
+                .or(cut_off.contains(&input.id).then_some(Excuse::LostCoordinatorState))
+                .or_else(|| excuse_skipped(history, input));
             let blocked = input.blocked_by(history, &firsts);
-            let is_stuck = !passed.contains(&partition) || blocked == Some(Excuse::LostRecords);
-            let excuse = excuse.or(blocked.or(lost_state).filter(|_| is_stuck));
-            verdict.judge(Check::ExactlyOnce, excuse, Some(format!("never processed: {input:?}")));
+            let violation = Some(format!("never processed: {input:?}"));
+            if span.is_some_and(|(_, last)| *last > input.id.offset) {
+                // After a loss, the partition may have used an offset again that the processors had passed.
+                let reuse = blocked.filter(|blocked| *blocked == Excuse::LostRecords);
+                verdict.judge(Check::ExactlyOnce, excuse.or(reuse), violation);
+            } else {
+                // No later input has a result, so the processors have not skipped this one. They are stuck before it.
+                verdict.judge(Check::ExactlyOnce, touched, None);
+                verdict.judge(Check::TransactionsEnd, excuse.or(blocked).or(lost_state), violation);
+            }
         }
     }
 }
@@ -288,13 +302,25 @@ fn starts(history: &History) -> BTreeMap<(String, i32), i64> {
     starts
 }
 
-fn is_owed(history: &History, starts: &BTreeMap<(String, i32), i64>, input: &Written) -> bool {
+/// Whether the settings promise a result for an input. `first_processed` is the offset of its partition's first input with a result.
+fn is_owed(
+    history: &History,
+    starts: &BTreeMap<(String, i32), i64>,
+    first_processed: Option<i64>,
+    input: &Written,
+) -> bool {
     // A position that is no longer in the log is reset to its end.
     let is_after = |start: &i64| {
         input.id.offset >= *start
             && !history.may_be_removed(input.topic_id, input.id.partition, *start, Duration::MAX)
     };
-    let start = starts.get(&(input.topic.to_owned(), input.id.partition));
+    // Positions have only the topic's name. In a topic that was created again, auto.offset.reset has chosen another start.
+    let is_first_topic = history.archive.topic_ids(input.topic).next() == Some(input.topic_id);
+    let start = if is_first_topic {
+        starts.get(&(input.topic.to_owned(), input.id.partition))
+    } else {
+        first_processed.as_ref()
+    };
     input.is_kept(history) && (history.transactions.rules.starts_at_beginning || start.is_some_and(is_after))
 }
 
@@ -306,8 +332,6 @@ fn excuse_skipped(history: &History, input: &Written) -> Option<Excuse> {
         Some(Excuse::TopicRecreated)
     } else if rules.starts_at_beginning {
         None
-    } else if history.archive.topic_ids(input.topic).next() != Some(input.topic_id) {
-        Some(Excuse::TopicRecreated)
     } else {
         history.lost_offset((input.topic, input.id.partition), Duration::ZERO, Duration::MAX)
     }

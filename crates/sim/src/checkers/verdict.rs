@@ -32,7 +32,7 @@ pub(crate) enum Check {
     Owners,
     /// A record has the result that its transaction's program was told.
     Transactions,
-    /// An input has exactly one result.
+    /// An input has at most one result, and is not passed without one.
     ExactlyOnce,
     /// A consumer with read_committed gets exactly the committed records.
     ReadCommitted,
@@ -42,7 +42,7 @@ pub(crate) enum Check {
     ShareGroup,
     /// An error of a consumer or of a transaction has a cause.
     Errors,
-    /// A transaction ends, and its writer and its reader go on.
+    /// A transaction ends, its writer and its reader go on, and the processors reach each input.
     TransactionsEnd,
     /// A run reaches its end, so that all other checks apply.
     Runs,
