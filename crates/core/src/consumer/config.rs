@@ -9,9 +9,7 @@ use milena_settings::{ConfigType, Settings as _, settings};
 
 use super::start_at::OffsetLookup;
 use crate::config::{ClientConfig, ConfigError, check_setting};
-
-/// Kafka's default of max.partition.fetch.bytes.
-pub(super) const PARTITION_FETCH_BYTES: usize = 1 << 20;
+use crate::network::PARTITION_FETCH_BYTES;
 
 /// Which transactional records a consumer returns (isolation.level).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +59,7 @@ settings! {
     /// The maximum bytes of unread records from one broker. A first batch that is larger is still returned.
     "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, int(0..=INT_MAX);
     /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned. Without it, a partition
-    /// gets 1 MiB, and fetches fit the link: they grow on a distant one, and shrink on a narrow one.
+    /// gets 1 MiB, and more on a distant link. In both cases, fetches shrink on a narrow link and after a lost connection.
     "max.partition.fetch.bytes" max_partition_fetch_bytes: Option<i32> = None, Optional(int(0..=INT_MAX), &[]);
     /// The maximum number of records that one poll returns. It does not limit fetches.
     "max.poll.records" max_poll_records: i64 = 500, int(1..=INT_MAX);

@@ -101,6 +101,11 @@ impl FetchSessionHandler {
         self.partitions.is_empty()
     }
 
+    /// The number of partitions.
+    pub(super) fn len(&self) -> usize {
+        self.partitions.len()
+    }
+
     /// All partitions.
     pub(super) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.partitions.keys()

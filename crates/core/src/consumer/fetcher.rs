@@ -10,11 +10,9 @@ use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordsError;
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
 
-use super::config::PARTITION_FETCH_BYTES;
 use super::consumer_handle::CLOSE_TIMEOUT;
 use super::fetch_metrics::FetchTotals;
 use super::fetch_session_handler::{FetchSessionHandler, PartitionFetch};
-use super::fetch_size::{FetchSample, FetchSize};
 use super::fetched_batches::SharedResponse;
 use super::missing_topics::{MissingTopics, refused_topics};
 use super::offset_query::is_retriable_failure;
@@ -25,11 +23,17 @@ use crate::error::Error;
 use crate::invariant::bug;
 use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::Traffic;
-use crate::network::{ClientRequest, Lane, NodeStateChange, RequestToken, StateChange};
+use crate::network::{
+    ClientRequest, FetchBounds, FetchSample, Lane, NodeStateChange, PARTITION_FETCH_BYTES, RequestToken,
+    StateChange,
+};
 use crate::time::Instant;
 
 /// The shortest wait of a fetch that lacks a partition because its reader is behind.
 const WAIT_MIN: Duration = Duration::from_millis(2);
+
+/// After this many failed fetches in a row, even the largest fetch has shrunk to less than batch.size.
+const WARN_AFTER_FAILURES: u32 = 16;
 
 /// Sends fetches to the leaders of the assigned partitions, and puts the records into the
 /// [`FetchBuffer`](super::FetchBuffer).
@@ -57,7 +61,6 @@ pub(super) struct Fetcher {
 #[derive(Debug, Default)]
 struct NodeFetch {
     session: FetchSessionHandler,
-    size: FetchSize,
     in_flight: Option<FetchInFlight>,
     /// The request that closes the session.
     closing: Option<RequestToken>,
@@ -179,28 +182,27 @@ impl Fetcher {
         }
         // A reader that was just behind soon needs records again. It must not wait for a long fetch of idle partitions.
         let wait = node.reader_behind_at.map_or(Duration::MAX, |at| (turn.now - at).max(WAIT_MIN));
-        let (max_bytes, partition_max_bytes) = config.max_partition_fetch_bytes.map_or_else(
-            || {
-                // The broker delays a response that is smaller than fetch.min.bytes.
-                let min_bytes = usize::try_from(config.fetch_min_bytes).unwrap_or(0).saturating_mul(2);
-                let fitting = node.size.response_bytes(&turn.client.network.link_capacity(lane));
-                let of_partition = node.size.partition_bytes(turn.state.buffer.reader_share());
-                (room.min(fitting.max(min_bytes)), i32::try_from(of_partition).unwrap_or(i32::MAX))
-            },
-            |of_partition| (room, of_partition),
-        );
+        let min_response = usize::try_from(config.fetch_min_bytes).unwrap_or(0);
+        let sizes = turn.client.network.sizes(lane).fetch_sizes(FetchBounds {
+            min_response,
+            max_response: room,
+            partition: config.max_partition_fetch_bytes.map(|bytes| usize::try_from(bytes).unwrap_or(0)),
+            max_grown_partition: turn.state.buffer.reader_share(),
+        });
+        let fetch_bytes = sizes.response.min(sizes.partition.saturating_mul(node.session.len()));
         let mut request = FetchRequest {
             replica_id: -1,
             max_wait_ms: i32::try_from(config.fetch_max_wait.min(wait).as_millis()).unwrap_or(i32::MAX),
             min_bytes: config.fetch_min_bytes,
-            max_bytes: i32::try_from(max_bytes).unwrap_or(i32::MAX),
+            max_bytes: i32::try_from(sizes.response).unwrap_or(i32::MAX),
             isolation_level: config.isolation_level.to_wire(),
             ..Default::default()
         };
         if turn.now >= self.name_rack_at {
             request.rack_id.clone_from(&config.rack);
         }
-        let newest = node.session.next_request(partition_max_bytes, &mut request);
+        let newest =
+            node.session.next_request(i32::try_from(sizes.partition).unwrap_or(i32::MAX), &mut request);
         node.unreported_in_flight = std::mem::take(&mut node.unreported);
         if !node.session.is_incremental() {
             for partition in std::mem::take(&mut node.unreported_in_flight) {
@@ -211,11 +213,11 @@ impl Fetcher {
             versions: VersionRange::new(0, newest),
             may_wait: config.fetch_max_wait,
             may_repeat: true,
+            fetch_bytes: Some(fetch_bytes),
             ..ClientRequest::new(request, config.client.request_timeout + config.fetch_max_wait)
         };
-        let is_replaceable = config.max_partition_fetch_bytes.is_none()
-            && max_bytes > PARTITION_FETCH_BYTES
-            && usize::try_from(config.fetch_min_bytes).is_ok_and(|bytes| bytes <= PARTITION_FETCH_BYTES / 2);
+        let is_replaceable =
+            sizes.response > PARTITION_FETCH_BYTES && min_response <= PARTITION_FETCH_BYTES / 2;
         let token = turn.client.send(lane, request, turn.now).ok();
         node.in_flight = token.map(|token| FetchInFlight { token, sent_at: turn.now, is_replaceable });
         Instant::FAR_FUTURE
@@ -280,7 +282,7 @@ impl Fetcher {
         let id = shared.node;
         let endpoints: Vec<Node> = response.node_endpoints.into_iter().filter_map(node_of).collect();
         let (mut totals, mut sample) = (FetchTotals::default(), FetchSample::default());
-        let link = turn.client.network.link_capacity((id, Lane::Fetch));
+        let is_distant = turn.client.network.sizes((id, Lane::Fetch)).is_distant();
         for topic in response.responses {
             for mut data in topic.partitions {
                 if self.config.isolation_level == IsolationLevel::ReadCommitted
@@ -306,15 +308,15 @@ impl Fetcher {
                     }
                     if let Some(records) = data.records.as_ref().filter(|records| !records.is_empty()) {
                         sample.add(records);
-                        sample.was_awaited = sample.was_awaited
-                            || FetchSize::may_grow(&link) && turn.state.buffer.is_awaited(&partition);
+                        sample.was_awaited =
+                            sample.was_awaited || is_distant && turn.state.buffer.is_awaited(&partition);
                     }
                     handle_partition(shared, &partition, topic.topic_id, data, &endpoints, &mut totals, turn);
                 }
             }
         }
+        turn.client.network.note_fetched_records(id, sample, took);
         if let Some(node) = self.nodes.get_mut(&id) {
-            node.size.record(sample, took, &link);
             // A session omits a partition without changes, also after a new assignment. Its high watermark needs a full fetch.
             if std::mem::take(&mut node.unreported_in_flight).iter().any(|partition| {
                 turn.state.subscription.get(partition).is_some_and(|known| !known.is_reported)
@@ -516,6 +518,9 @@ impl RequestManager<ConsumerState> for Fetcher {
                         turn.state.fail(partition, errors::fetch_failed(partition, failure.clone().into()));
                     }
                     return;
+                }
+                if node.failures == WARN_AFTER_FAILURES {
+                    tracing::warn!(node = id, error = %failure, "fetches keep failing although they have become smaller: does a proxy close the connection at a response with a large batch?");
                 }
                 (failure.into(), false)
             }

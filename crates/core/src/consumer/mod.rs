@@ -12,7 +12,6 @@ pub(crate) mod errors;
 mod fetch_buffer;
 mod fetch_metrics;
 mod fetch_session_handler;
-mod fetch_size;
 mod fetched_batches;
 mod fetcher;
 pub mod group;

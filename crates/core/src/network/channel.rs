@@ -64,6 +64,8 @@ pub(super) struct InFlightRequest {
     pub(super) sent_at: Instant,
     /// The size of the frame. 0 in the handshake.
     pub(super) bytes: usize,
+    /// The most bytes of records that a fetch can return.
+    pub(super) fetch_bytes: Option<usize>,
     pub(super) timeout: Duration,
     /// How long the broker may intentionally delay the response (such as fetch.max.wait.ms).
     pub(super) may_wait: Duration,
@@ -153,6 +155,14 @@ impl InFlightRequests {
         self.queue.iter()
     }
 
+    /// The largest size in flight that the `SizeController` has chosen: that of a produce request, or of the response to a fetch.
+    pub(super) fn largest_controlled_size(&self) -> Option<usize> {
+        let size = |request: &InFlightRequest| {
+            if request.measures_link() { Some(request.bytes) } else { request.fetch_bytes }
+        };
+        self.queue.iter().filter_map(size).max()
+    }
+
     /// Whether all requests may be sent again on another connection. Never with acks=0: later records would overtake those that are
     /// still on their way (unhealthy_62).
     pub(super) fn are_repeatable(&self) -> bool {
@@ -181,6 +191,7 @@ mod tests {
             version: 9,
             sent_at: Instant::ORIGIN,
             bytes: 100,
+            fetch_bytes: None,
             timeout: Duration::from_secs(30),
             may_wait: Duration::ZERO,
             expects_response,

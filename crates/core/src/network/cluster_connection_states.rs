@@ -14,7 +14,7 @@ use super::connect_race::{ADDRESSES_MAX, ConnectRace, OtherClusters};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
 use super::refusals::Refusals;
 use super::suspicion::{FailedAttempt, Outage, ResponseTimes, elapsed};
-use super::{ConnectionId, Lane, LinkCapacity, NodeId, NodeLane};
+use super::{ConnectionId, Lane, NodeId, NodeLane, SizeController};
 use crate::authentication::AuthenticationFailure;
 use crate::backoff::ExponentialBackoff;
 use crate::cluster::Node;
@@ -29,7 +29,7 @@ const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
 pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
 
 /// More than a cluster has brokers.
-const FORMER_LINKS_MAX: usize = 1_024;
+const FORMER_SIZES_MAX: usize = 1_024;
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ pub(super) struct NodeConnection {
     pub(super) retry_at: Instant,
     /// The usual response times.
     pub(super) response_times: ResponseTimes,
-    pub(super) link: LinkCapacity,
+    pub(super) sizes: SizeController,
     /// When bytes or batches have last moved, or will move again after a throttle time. Silence and timeouts count from here.
     moved_at: Instant,
     /// The time of the last response.
@@ -140,7 +140,7 @@ pub(super) struct NodeConnection {
 }
 
 impl NodeConnection {
-    fn new(node: Arc<Node>) -> Self {
+    fn new(node: Arc<Node>, sizes: SizeController) -> Self {
         Self {
             address: node.to_string().into(),
             node,
@@ -162,7 +162,7 @@ impl NodeConnection {
             setup_deadline: Instant::FAR_FUTURE,
             retry_at: Instant::ORIGIN,
             response_times: ResponseTimes::default(),
-            link: LinkCapacity::default(),
+            sizes,
             moved_at: Instant::ORIGIN,
             answered_at: Instant::ORIGIN,
             suspected_since: None,
@@ -294,7 +294,7 @@ impl NodeConnection {
 
     /// The silence after which the node is suspected.
     fn silence_bound(&self, floor: Duration) -> Duration {
-        self.response_times.bound(floor).max(self.link.expected_transfer_time())
+        self.response_times.bound(floor).max(self.sizes.expected_transfer_time())
     }
 
     /// When to look up the host's name again, because its open connection is silent. The host may have a new address.
@@ -332,10 +332,10 @@ impl NodeConnection {
             let took = now - request.sent_at.max(self.answered_at).max(self.throttled_until);
             self.response_times.record_response_time(took.saturating_sub(request.may_wait), floor);
         }
-        self.link.record_round_trip(now - request.sent_at);
+        self.sizes.on_round_trip(now - request.sent_at);
         if request.measures_link() {
-            let took = now - (request.sent_at + self.link.round_trip()).max(self.answered_at);
-            self.link.record_response(request.bytes, took, request.timeout);
+            let took = now - (request.sent_at + self.sizes.round_trip()).max(self.answered_at);
+            self.sizes.on_produce_response(request.bytes, took);
             self.record_progress(now);
         }
         self.answered_at = now;
@@ -347,9 +347,9 @@ impl NodeConnection {
     }
 
     /// Handles a throttle time. The broker does not read the requests in flight before its end (unhealthy_61).
-    pub(super) fn throttle(&mut self, time: Duration, request_timeout: Duration, now: Instant) {
+    pub(super) fn throttle(&mut self, time: Duration, now: Instant) {
         self.throttled_until = self.throttled_until.max(now + time);
-        self.link.record_throttle(time, request_timeout);
+        self.sizes.on_throttle(time);
         if self.oldest().is_some_and(InFlightRequest::measures_link) {
             self.record_progress(now + time);
         }
@@ -451,15 +451,30 @@ impl NodeConnection {
 }
 
 /// The connections to all nodes, and the node of each socket.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct ClusterConnectionStates {
     nodes: BTreeMap<NodeLane, NodeConnection>,
     by_connection: BTreeMap<ConnectionId, NodeLane>,
-    /// The links of removed brokers. A rebootstrap removes all of them, often because of a request that was too large.
-    former_links: BTreeMap<NodeLane, LinkCapacity>,
+    /// The sizes for a new broker.
+    initial_sizes: SizeController,
+    /// The sizes of removed brokers. A rebootstrap removes all of them, often because of a request that was too large.
+    former_sizes: BTreeMap<NodeLane, SizeController>,
 }
 
 impl ClusterConnectionStates {
+    pub(super) fn new(request_timeout: Duration) -> Self {
+        Self {
+            nodes: BTreeMap::new(),
+            by_connection: BTreeMap::new(),
+            initial_sizes: SizeController::new(request_timeout),
+            former_sizes: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn sizes(&self, node: NodeLane) -> &SizeController {
+        self.nodes.get(&node).map_or(&self.initial_sizes, |state| &state.sizes)
+    }
+
     pub(super) fn get(&self, node: NodeLane) -> Option<&NodeConnection> {
         self.nodes.get(&node)
     }
@@ -487,9 +502,9 @@ impl ClusterConnectionStates {
 
     /// Returns the node's connection. Adds it if necessary.
     pub(super) fn get_or_insert(&mut self, node: &Arc<Node>) -> &mut NodeConnection {
-        self.nodes.entry(node.id.into()).or_insert_with(|| NodeConnection {
-            link: self.former_links.remove(&node.id.into()).unwrap_or_default(),
-            ..NodeConnection::new(Arc::clone(node))
+        self.nodes.entry(node.id.into()).or_insert_with(|| {
+            let sizes = self.former_sizes.remove(&node.id.into()).unwrap_or(self.initial_sizes);
+            NodeConnection::new(Arc::clone(node), sizes)
         })
     }
 
@@ -499,7 +514,8 @@ impl ClusterConnectionStates {
             && !self.nodes.contains_key(&node)
             && let Some(main) = self.nodes.get(&node.id.into()).filter(|main| !main.retiring)
         {
-            let mut connection = NodeConnection::new(Arc::clone(&main.node));
+            let sizes = self.former_sizes.remove(&node).unwrap_or(self.initial_sizes);
+            let mut connection = NodeConnection::new(Arc::clone(&main.node), sizes);
             connection.identity.clone_from(&main.identity);
             self.nodes.insert(node, connection);
         }
@@ -523,11 +539,11 @@ impl ClusterConnectionStates {
     }
 
     pub(super) fn remove(&mut self, node: NodeLane) {
-        let Some(removed) = self.nodes.remove(&node).filter(|_| node.lane == Lane::Main) else { return };
-        if self.former_links.len() == FORMER_LINKS_MAX {
-            self.former_links.pop_first();
+        let Some(removed) = self.nodes.remove(&node) else { return };
+        if self.former_sizes.len() == FORMER_SIZES_MAX {
+            self.former_sizes.pop_first();
         }
-        self.former_links.insert(node, removed.link);
+        self.former_sizes.insert(node, removed.sizes);
     }
 
     /// Assigns a socket to a node.

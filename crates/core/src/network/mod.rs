@@ -7,19 +7,18 @@ mod cluster_connection_states;
 mod connect_race;
 mod connection_metrics;
 mod handshake;
-mod link_capacity;
 mod network_client;
 mod node_api_versions;
 mod node_lane;
 mod refusals;
 mod request;
+mod size_controller;
 mod suspicion;
 
 pub use crate::cluster::NodeId;
 pub use crate::engine::ConnectionId;
 pub use cluster_connection_states::ConnectionState;
 pub(crate) use connect_race::OtherCluster;
-pub(crate) use link_capacity::LinkCapacity;
 pub(crate) use network_client::Attempts;
 pub use network_client::{
     DisconnectCause, LeastLoaded, NetworkClient, NodeReadiness, NodeStateChange, StateChange,
@@ -29,4 +28,7 @@ pub use node_lane::{Lane, NodeLane};
 pub use request::{
     ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken, Response,
     SharedRequest, TypedRequest, Versioned,
+};
+pub(crate) use size_controller::{
+    FetchBounds, FetchSample, PARTITION_FETCH_BYTES, ProduceBounds, SizeController,
 };

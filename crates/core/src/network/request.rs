@@ -109,6 +109,8 @@ pub struct ClientRequest {
     /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
     /// timeout, because the broker's name has got another address.
     pub may_repeat: bool,
+    /// The most bytes of records that a fetch can return. If its connection fails, the next fetch asks for less.
+    pub fetch_bytes: Option<usize>,
 }
 
 impl ClientRequest {
@@ -122,6 +124,7 @@ impl ClientRequest {
             may_wait: Duration::ZERO,
             expects_response: true,
             may_repeat: false,
+            fetch_bytes: None,
         }
     }
 }

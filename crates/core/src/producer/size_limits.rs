@@ -1,13 +1,13 @@
-//! [`SizeLimits`]: how large batches and produce requests may be.
+//! [`SizeLimits`]: what the settings allow for batches and produce requests. The [`SizeController`] of a broker chooses within that.
 //!
-//! Kafka's producer sends batches of batch.size. Larger ones are faster, but the link, the broker or the topic may not take them. So a
-//! batch is larger only as far as the [`LinkCapacity`] allows, and only with idempotence: without sequence numbers, later batches would
-//! overtake the pieces of a refused one, and with acks=0 the refusal would go unnoticed (accumulator_60, accumulator_64).
+//! Kafka's producer sends batches of batch.size. Larger ones are faster, but the link, the broker or the topic may not take them. So only an
+//! idempotent producer lets them grow: without sequence numbers, later batches would overtake the pieces of a refused one, and with acks=0
+//! the refusal would go unnoticed (accumulator_60, accumulator_64).
 
 use milena_protocol::records::Compression;
 
 use crate::config::ProducerConfig;
-use crate::network::LinkCapacity;
+use crate::network::{ProduceBounds, SizeController};
 
 /// Upper bounds for the bytes of a request that are not batches or names, in all versions.
 const REQUEST_OVERHEAD: usize = 32;
@@ -18,13 +18,10 @@ const TOPIC_ID_LEN: usize = 16;
 /// The limits from the settings.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SizeLimits {
-    batch_size: usize,
-    /// milena.batch.max.bytes.
-    batch_max_bytes: usize,
-    /// The part of max.request.size that is left for topics and batches.
-    request_body: usize,
-    can_grow: bool,
-    is_compressed: bool,
+    /// The sizes of requests are those that are left for topics and batches.
+    pub(super) bounds: ProduceBounds,
+    /// The size up to which a batch accepts records.
+    max_queued_batch: usize,
 }
 
 /// The limit for the batches of a partition.
@@ -54,36 +51,29 @@ impl Room {
 impl SizeLimits {
     pub(super) fn new(config: &ProducerConfig) -> Self {
         let names = config.client.client_id.len() + config.transactional_id.as_ref().map_or(0, String::len);
-        Self {
+        let body_of = |request: usize| request.saturating_sub(REQUEST_OVERHEAD + names);
+        let bounds = ProduceBounds {
             batch_size: config.batch_size,
-            batch_max_bytes: config.batch_max_bytes,
-            request_body: config.max_request_size.saturating_sub(REQUEST_OVERHEAD + names),
             can_grow: config.idempotence,
-            is_compressed: config.compression != Compression::None,
-        }
+            initial_request: body_of(config.max_request_size),
+            max_request: body_of(config.max_request_size),
+        };
+        // batch.size applies after compression.
+        let may_exceed_batch_size = bounds.can_grow || config.compression != Compression::None;
+        let most = if may_exceed_batch_size { usize::MAX } else { config.batch_size };
+        Self { bounds, max_queued_batch: config.batch_max_bytes.min(most) }
     }
 
     /// Returns the size up to which a batch accepts records. The Sender cuts it if the limit for its broker is lower.
     pub(super) fn queued_batch(&self, topic: &str) -> usize {
-        let alone = self.request_body.saturating_sub(topic_overhead(topic) + PARTITION_OVERHEAD);
-        let most = if self.can_grow || self.is_compressed { usize::MAX } else { self.batch_size };
-        alone.min(self.batch_max_bytes).min(most)
+        let alone = self.bounds.initial_request.saturating_sub(topic_overhead(topic) + PARTITION_OVERHEAD);
+        alone.min(self.max_queued_batch)
     }
 
-    /// Returns the limit for a batch as it is sent over this link.
-    pub(super) fn sent_batch(&self, link: &LinkCapacity) -> BatchLimit {
-        let allow = |bytes: usize| if self.can_grow { bytes.max(self.batch_size) } else { self.batch_size };
-        BatchLimit { bytes: allow(link.limit()), expected_bytes: allow(link.expected_limit()) }
-    }
-
-    /// Whether a request above batch.size may have ended a recent connection, and with it all batches in flight.
-    pub(super) fn has_grown_too_far(&self, link: &LinkCapacity) -> bool {
-        self.can_grow && (self.batch_size / 2..usize::MAX).contains(&link.ceiling())
-    }
-
-    /// Returns the limit for the topics and batches of a request. A single record may exceed it.
-    pub(super) fn request_body(&self, link: &LinkCapacity) -> usize {
-        self.request_body.min(link.ceiling().max(self.batch_size))
+    /// Returns the limit for a batch as it is sent to the broker of this controller.
+    pub(super) fn sent_batch(&self, controller: &SizeController) -> BatchLimit {
+        let sizes = controller.produce_sizes(self.bounds);
+        BatchLimit { bytes: sizes.batch, expected_bytes: sizes.expected_batch }
     }
 }
 

@@ -209,8 +209,8 @@ impl NetworkClient {
             return bug!("{node:?} has lost the request of a response");
         };
         let transfer_time = channel.receiving_since.take().map_or(Duration::ZERO, |since| now - since);
-        if request.api == ApiKey::Fetch {
-            state.link.record_fetch(body.len(), transfer_time, self.request_timeout);
+        if request.fetch_bytes.is_some() {
+            state.sizes.on_fetch_response(body.len(), transfer_time);
         }
         let response = response_to(&request, body, self.max_response_size);
         state.answered(&request, self.suspicion_floor, now);
@@ -312,6 +312,7 @@ impl NetworkClient {
             version,
             sent_at: now,
             bytes: 0,
+            fetch_bytes: None,
             timeout: self.request_timeout,
             may_wait: Duration::ZERO,
             expects_response: true,

@@ -20,14 +20,15 @@ use rand::rngs::SmallRng;
 pub(crate) use selection::Attempts;
 pub use selection::{LeastLoaded, NodeReadiness};
 
-use super::channel::{InFlightRequest, Purpose};
+use super::channel::{Channel, InFlightRequest, Purpose};
 use super::cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection};
 use super::connect_race::ConnectRace;
 use super::connection_metrics::ConnectionMetrics;
 use super::handshake::{BrokerIdentity, ChannelSecurity};
+use super::size_controller::Failure;
 use super::{
-    ClientRequest, ClientResponse, ConnectionId, ConnectionState, Lane, LinkCapacity, NodeApiVersions,
-    NodeId, NodeLane, OtherCluster, RequestFailure, RequestOwner, RequestToken,
+    ClientRequest, ClientResponse, ConnectionId, ConnectionState, FetchSample, Lane, NodeApiVersions, NodeId,
+    NodeLane, OtherCluster, RequestFailure, RequestOwner, RequestToken, SizeController,
 };
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::{Cluster, Node};
@@ -192,7 +193,7 @@ impl NetworkClient {
             suspicion_changes: 0,
             backoffs: Backoffs::new(config),
             rng: SmallRng::seed_from_u64(seed),
-            nodes: ClusterConnectionStates::default(),
+            nodes: ClusterConnectionStates::new(config.request_timeout),
             was_bootstrapped: false,
             last_connection: 0,
             last_correlation: -1,
@@ -394,9 +395,16 @@ impl NetworkClient {
         self.nodes.get(node.into()).map_or(0, NodeConnection::in_flight)
     }
 
-    /// The sizes that the way to the node is known to carry.
-    pub(crate) fn link_capacity(&self, node: impl Into<NodeLane>) -> LinkCapacity {
-        self.nodes.get(node.into()).map(|state| state.link).unwrap_or_default()
+    /// Returns the controller that chooses the sizes of produce requests or fetches for this connection.
+    pub(crate) fn sizes(&self, node: impl Into<NodeLane>) -> &SizeController {
+        self.nodes.sizes(node.into())
+    }
+
+    /// Passes the records of a decoded fetch response to the [`SizeController`].
+    pub(crate) fn note_fetched_records(&mut self, node: NodeId, sample: FetchSample, took: Duration) {
+        if let Some(state) = self.nodes.get_mut((node, Lane::Fetch).into()) {
+            state.sizes.on_fetched_records(sample, took);
+        }
     }
 
     /// How long the oldest request in flight has been waiting.
@@ -475,7 +483,7 @@ impl NetworkClient {
     /// Sends no requests to the node for `time`, because the broker has requested this (KIP-219). Never shortens an earlier throttling.
     pub fn throttle(&mut self, node: impl Into<NodeLane>, time: Duration, now: Instant) {
         if let Some(state) = self.nodes.get_mut(node.into()) {
-            state.throttle(time, self.request_timeout, now);
+            state.throttle(time, now);
         }
     }
 
@@ -522,6 +530,7 @@ impl NetworkClient {
                     version,
                     sent_at: now,
                     bytes: frame.len(),
+                    fetch_bytes: request.fetch_bytes,
                     timeout: request.timeout,
                     may_wait: request.may_wait,
                     expects_response: request.expects_response,
@@ -611,14 +620,17 @@ impl NetworkClient {
     pub(crate) fn abandon_slow_response(&mut self, node: impl Into<NodeLane>, now: Instant) -> Instant {
         let node = node.into();
         let Some(state) = self.nodes.get_mut(node) else { return Instant::FAR_FUTURE };
-        let since = state.channel.as_ref().and_then(|channel| channel.receiving_since);
-        let patience = state.link.response_patience(self.request_timeout);
-        let overdue_at = since.map_or(Instant::FAR_FUTURE, |since| since + patience);
+        let Some(Channel { receiving_since: Some(since), in_flight, .. }) = &state.channel else {
+            return Instant::FAR_FUTURE;
+        };
+        let overdue_at = *since + state.sizes.fetch_patience();
         if now < overdue_at {
             return overdue_at;
         }
         tracing::info!(node = node.id, address = %state.address, "the link has turned slow: asking for less");
-        state.link.record_timeout();
+        if let Some(bytes) = in_flight.largest_controlled_size() {
+            state.sizes.on_failure(Failure::TimedOut, bytes);
+        }
         self.close(node, "its response is too large for the link", now);
         Instant::FAR_FUTURE
     }

@@ -11,6 +11,7 @@ use crate::engine::Command;
 use crate::network::Response;
 use crate::network::channel::{InFlightRequest, InFlightRequests};
 use crate::network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection};
+use crate::network::size_controller::Failure;
 use crate::network::suspicion::FailedAttempt;
 use crate::time::Instant;
 
@@ -214,16 +215,15 @@ impl NetworkClient {
         state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
         let retiring = state.retiring;
         let channel = state.channel.take();
-        let in_flight = channel.iter().flat_map(|channel| channel.in_flight.iter());
-        let largest = in_flight.filter(|request| request.measures_link()).map(|request| request.bytes).max();
-        match (cause, largest) {
-            (DisconnectCause::RequestTimedOut, _) if largest.is_some() || node.lane == Lane::Fetch => {
-                state.link.record_timeout();
+        if let Some(bytes) = channel.as_ref().and_then(|channel| channel.in_flight.largest_controlled_size())
+        {
+            match cause {
+                DisconnectCause::RequestTimedOut => state.sizes.on_failure(Failure::TimedOut, bytes),
+                DisconnectCause::Lost | DisconnectCause::FirstRequestDropped => {
+                    state.sizes.on_failure(Failure::Closed, bytes);
+                }
+                _ => {}
             }
-            (DisconnectCause::Lost | DisconnectCause::FirstRequestDropped, Some(bytes)) => {
-                state.link.record_disconnect(bytes);
-            }
-            _ => {}
         }
         let open = channel.iter().map(|channel| channel.id).chain(state.race.end());
         for connection in open.collect::<Vec<_>>() {

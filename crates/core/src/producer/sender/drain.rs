@@ -108,7 +108,7 @@ impl Sender {
         }
     }
 
-    /// Takes one batch of each partition of the node, as far as the `SizeLimits` allow. Skips blocked partitions. The first batch is taken
+    /// Takes one batch of each partition of the node, as far as its `SizeController` allows. Skips blocked partitions. The first batch is taken
     /// whatever its size. The next call starts with the next partition, or with the first one that had no space.
     fn drain(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) -> Vec<Drained> {
         let Some(queue) = self.routes.nodes.get(&node) else {
@@ -118,9 +118,10 @@ impl Sender {
         let count = queue.partitions.len();
         let start = queue.next;
         let mut drained: Vec<Drained> = Vec::with_capacity(count);
-        let (limits, link) = (self.settings.limits, turn.client.network.link_capacity(node));
-        let (batch_limit, body_limit) = (limits.sent_batch(&link), limits.request_body(&link));
-        // A larger batch than batch.size must not make the request larger than both the link's limit and the request of Kafka's producer.
+        let (limits, controller) = (self.settings.limits, turn.client.network.sizes(node));
+        let batch_limit = limits.sent_batch(controller);
+        let body_limit = controller.produce_sizes(limits.bounds).request;
+        // A larger batch than batch.size must not make the request larger than both the controller's window and the request of Kafka's producer.
         let grown_limit = match batch_limit.bytes < body_limit {
             true => batch_limit
                 .bytes
@@ -355,7 +356,7 @@ impl Sender {
             true if queue.is_some_and(|queue| queue.awaits_first_request) => settings.max_request_size / 2,
             true => ready_size(settings.batch_size, in_flight)
                 .min(settings.max_request_size / 2)
-                .min(settings.limits.sent_batch(&network.link_capacity(node)).bytes),
+                .min(settings.limits.sent_batch(network.sizes(node)).bytes),
             false => usize::MAX,
         };
         let mut ready = false;
@@ -431,7 +432,7 @@ impl Sender {
         if settings.compression == Compression::None {
             return;
         }
-        let limit = settings.limits.sent_batch(&turn.client.network.link_capacity(node));
+        let limit = settings.limits.sent_batch(turn.client.network.sizes(node));
         let mut job = CompressionJob::new(node);
         for _ in 0..queue.partitions.len() {
             if queue.compression_jobs == JOBS_MAX {

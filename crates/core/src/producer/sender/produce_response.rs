@@ -54,8 +54,8 @@ impl Sender {
     ) {
         // Use the same jitter for all batches of the request, so that they are sent again in one request.
         turn.client.backoff().change_jitter();
-        let (limits, link) = (self.settings.limits, turn.client.network.link_capacity(request.node));
-        let is_request_oversized = limits.has_grown_too_far(&link);
+        let sizes = turn.client.network.sizes(request.node);
+        let is_request_oversized = sizes.may_have_outgrown_peer(self.settings.limits.bounds);
         let no_response = |cause| AttemptResult::NoResponse { cause, is_request_oversized };
         let result = match result {
             Ok(_) if self.settings.acks == Acks::None => {

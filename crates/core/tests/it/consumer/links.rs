@@ -1,6 +1,7 @@
 //! Fetches on distant and narrow links.
 
 use super::*;
+use crate::support::{Warnings, subscribe};
 
 const MIB: usize = 1 << 20;
 
@@ -92,13 +93,63 @@ fn consumer_76_fetch_stays_small_for_a_slow_application() {
 }
 
 #[test]
-fn consumer_76_size_that_is_set_is_obeyed() {
+fn consumer_76_size_that_is_set_is_an_upper_limit() {
     for rate in [25_000, 500 * MIB] {
         let mut reader = Reader::new(1, 1_000, ms(0), &[("max.partition.fetch.bytes", "100000")]);
         reader.read(rate, if rate < MIB { secs(20) } else { secs(1) });
-        let is_obeyed = |(total, partition): &(usize, usize)| *total > 49 * MIB && *partition == 100_000;
-        assert!(reader.sizes().len() > 3 && reader.sizes().iter().all(is_obeyed), "{:?}", reader.sizes());
+        let sizes = reader.sizes();
+        assert!(sizes.len() > 3 && sizes.iter().all(|(_, partition)| *partition == 100_000), "{sizes:?}");
+        let (last_total, _) = sizes[sizes.len() - 1];
+        assert_eq!(last_total < 100_000, rate < MIB, "only a narrow link gets less: {sizes:?}");
     }
+}
+
+/// 20,000 records of 1 kB are 100 ms away, behind a proxy that closes the connection at a larger response.
+#[test]
+fn consumer_79_proxy_with_a_limit_for_responses_stops_no_consumer() {
+    let large = "20000000";
+    for (limit, partitions, settings) in [
+        (2_000_000, 1, &[][..]),
+        (2_000_000, 4, &[]),
+        (1_046_528, 1, &[]),
+        (100_000, 1, &[]),
+        (2_000_000, 1, &[("max.partition.fetch.bytes", large)]),
+        (2_000_000, 4, &[("max.partition.fetch.bytes", "1048576")]),
+        (500_000, 1, &[("fetch.max.bytes", "1000000")]),
+        (2_000_000, 1, &[("fetch.min.bytes", "3000000"), ("max.partition.fetch.bytes", large)]),
+    ] {
+        let mut reader = Reader::new(partitions, 1_000, ms(0), settings);
+        let harness = &mut reader.consumer.harness;
+        (harness.peer.latency, harness.downlink_closes_above) = (ms(100), Some(limit));
+        // Time for fetches of a third of the limit, and for some reconnects.
+        let deadline = harness.now + ms(100) * (3 * 20_000_000 / limit) as u32 + secs(5);
+        let mut bytes = 0;
+        while bytes < 20_000_000 {
+            let is_in_time = reader.consumer.harness.now < deadline;
+            assert!(is_in_time, "{bytes} bytes at {limit} with {settings:?}: {:?}", reader.sizes());
+            bytes += reader.read(500 * MIB, ms(200));
+        }
+    }
+}
+
+#[test]
+fn consumer_79_fetches_grow_again_when_the_limit_is_gone() {
+    let mut reader = Reader::new(1, 10_000, ms(0), &[("fetch.max.bytes", "4000000")]);
+    reader.consumer.harness.downlink_closes_above = Some(100_000);
+    assert!(reader.read(500 * MIB, secs(3)) > 0);
+    reader.consumer.harness.downlink_closes_above = None;
+    reader.read(500 * MIB, secs(4));
+    assert!(reader.sizes().last().is_some_and(|(total, _)| *total > 2 * MIB), "{:?}", reader.sizes());
+}
+
+#[test]
+fn consumer_79_batch_above_the_limit_causes_a_warning() {
+    let warnings = Warnings::default();
+    let _guard = subscribe(warnings.clone());
+    let mut reader = Reader::new(1, 200_000, ms(0), &[]);
+    reader.consumer.harness.downlink_closes_above = Some(100_000);
+    assert_eq!(reader.read(500 * MIB, secs(60)), 0);
+    assert_eq!(warnings.0.lock().iter().filter(|text| text.contains("fetches keep failing")).count(), 1);
 }
 
 #[test]

@@ -75,6 +75,8 @@ pub struct Harness<E> {
     pub uplink: Uplink,
     /// The bytes per second at which each response arrives.
     pub downlink_rate: Option<usize>,
+    /// A proxy closes the connection instead of passing on a larger response.
+    pub downlink_closes_above: Option<usize>,
     pub now: Instant,
     events: BTreeMap<(Instant, u64), Event>,
     scheduled: u64,
@@ -92,6 +94,7 @@ impl<E: Engine> Harness<E> {
             peer,
             uplink: Uplink::default(),
             downlink_rate: None,
+            downlink_closes_above: None,
             now: START,
             events: BTreeMap::new(),
             scheduled: 0,
@@ -268,7 +271,11 @@ impl<E: Engine> Harness<E> {
     }
 
     fn transmit(&mut self, connection: ConnectionId, frame: &Bytes) {
-        for (mut delay, reply) in self.peer.receive(connection, frame, self.now) {
+        for (mut delay, mut reply) in self.peer.receive(connection, frame, self.now) {
+            let limit = self.downlink_closes_above.unwrap_or(usize::MAX);
+            if reply.take_if(|frame| frame.len() > limit).is_some() {
+                self.peer.forget(connection);
+            }
             if let Some((rate, frame)) = self.downlink_rate.zip(reply.as_ref()) {
                 let transfer = Duration::from_secs_f64(frame.len() as f64 / rate as f64);
                 for part in 0..transfer.as_millis().div_ceil(100).min(1_000) {
