@@ -15,7 +15,7 @@ use super::error::ConfigError;
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
-    /// Milena's own.
+    /// Milena's own. Only here can a request grow beyond the default of max.request.size.
     Native,
     /// For comparisons in tests. A request for any broker does not go to a second one if the first is slow, and batches in flight wait for
     /// their response although there is a new leader.

@@ -16,6 +16,7 @@ use super::error::ConfigError;
 
 /// The default of batch.size in bytes. Kafka's producer sends such batches, so every gateway and link in use carries them.
 pub(crate) const DEFAULT_BATCH_SIZE: usize = 16 << 10;
+const DEFAULT_MAX_REQUEST_SIZE: usize = 1 << 20;
 
 /// Which replicas must have a batch before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +113,11 @@ settings! {
         /// The settings that all clients have.
         pub client: ClientConfig,
     }
+    fields {
+        /// Whether the user has set max.request.size, even if to its default.
+        #[doc(hidden)]
+        pub is_max_request_size_set: bool = false,
+    }
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.
     "acks" acks: Acks = Acks::All, ACKS;
@@ -132,8 +138,9 @@ settings! {
     "buffer.memory" buffer_memory: usize = 32 << 20, long(1..);
     /// How long `send` waits for metadata or memory.
     "max.block.ms" max_block: Duration = Duration::from_secs(60), millis(0..);
-    /// The maximum size of a record and of a request.
-    "max.request.size" max_request_size: usize = 1 << 20, int(1..=INT_MAX);
+    /// The maximum size of a record and of a request. If it is not set, the requests of an idempotent producer may grow to a quarter of
+    /// buffer.memory.
+    "max.request.size" max_request_size: usize = DEFAULT_MAX_REQUEST_SIZE, int(1..=INT_MAX);
     /// The time from `send` until a record is acknowledged or fails, including retries.
     "delivery.timeout.ms" delivery_timeout: Duration = Duration::from_secs(120), millis(0..);
     /// The maximum number of retries. Unlimited by default, because delivery.timeout.ms limits them.
@@ -207,6 +214,20 @@ impl ProducerConfig {
         self.buffer_memory / 100 * usize::from(self.suspect_memory_percent)
     }
 
+    /// Returns the size to which a produce request may grow (accumulator_72).
+    ///
+    /// Five requests of 1 MiB in flight cannot fill a distant link. But a broker or a gateway may close the connection at a larger one, and
+    /// only an idempotent producer can then resend its batches without writing duplicates.
+    #[must_use]
+    pub fn max_grown_request_size(&self) -> usize {
+        let is_default = !self.is_max_request_size_set && self.max_request_size == DEFAULT_MAX_REQUEST_SIZE;
+        if is_default && self.idempotence && self.client.compatibility == Compatibility::Native {
+            self.max_request_size.max(self.buffer_memory / 4)
+        } else {
+            self.max_request_size
+        }
+    }
+
     /// The compression level of the selected codec (KIP-390). `None` for its default.
     #[must_use]
     pub fn compression_level(&self) -> Option<i32> {
@@ -227,6 +248,7 @@ impl ProducerConfig {
             tracing::info!("idempotence is disabled, because it needs acks=all and retries greater than 0");
             self.idempotence = false;
         }
+        self.is_max_request_size_set = is_set("max.request.size");
         if !is_set("milena.batch.max.bytes") && self.batch_max_bytes == Self::default().batch_max_bytes {
             self.batch_max_bytes = self.batch_max_bytes.max(self.batch_size);
         }
@@ -243,7 +265,7 @@ impl ProducerConfig {
         self.retries == 0 || avoids_duplicates
     }
 
-    /// Turns off what Kafka's producer does not do: growing batches, suspicion, hedging, and early resends to a new leader.
+    /// Turns off what Kafka's producer does not do: growing batches and requests, suspicion, hedging, and early resends to a new leader.
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));

@@ -56,7 +56,7 @@ impl SizeLimits {
             batch_size: config.batch_size,
             can_grow: config.idempotence,
             initial_request: body_of(config.max_request_size),
-            max_request: body_of(config.max_request_size),
+            max_request: body_of(config.max_grown_request_size()),
         };
         // batch.size applies after compression.
         let may_exceed_batch_size = bounds.can_grow || config.compression != Compression::None;

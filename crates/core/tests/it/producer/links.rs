@@ -1,23 +1,35 @@
 //! Narrow links and small size limits: growing batches and suspicion must do no harm there.
 
 use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use milena_core::config::{Acks, ProducerConfig};
 use milena_core::producer::Delivery;
+use milena_protocol::messages::ProduceRequest;
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
+use crate::support::producer::full_speed::{FullSpeed, Load};
 use crate::support::producer::transactions::TransactionTest;
 use crate::support::producer::{Fault, Test, config};
 use crate::support::{Reach, Reply, ms, secs};
 
 const RECORD_BYTES: usize = 2_000;
 const BATCH_SIZE: usize = 16 << 10;
+const MIB: usize = 1 << 20;
+
+/// The configuration of a user who has set these values.
+fn config_with(settings: &[(&str, &str)]) -> ProducerConfig {
+    let mut config = config();
+    settings.iter().for_each(|(name, value)| config.set(name, value).expect("a valid setting"));
+    config.adapt_defaults(|name| settings.iter().any(|(set, _)| *set == name));
+    config
+}
 
 /// Queues numbered records for the partitions in turn. A codec can make them about half as large.
 fn queue(test: &mut Test, numbers: Range<usize>, partitions: usize) -> Vec<Delivery> {
@@ -265,10 +277,7 @@ fn accumulator_71_default_of_batch_max_bytes_is_at_least_batch_size() {
         (&[("batch.size", "2000000")], 2_000_000),
         (&[("batch.size", "2000000"), ("milena.batch.max.bytes", "1000000")], 1_000_000),
     ] {
-        let mut config = config();
-        settings.iter().for_each(|(name, value)| config.set(name, value).expect("a valid setting"));
-        config.adapt_defaults(|name| settings.iter().any(|(set, _)| *set == name));
-        assert_eq!(config.batch_max_bytes, expected);
+        assert_eq!(config_with(settings).batch_max_bytes, expected);
     }
 }
 
@@ -282,6 +291,111 @@ fn accumulator_63_request_with_overhead_fits_max_request_size() {
         assert!(test.outcomes(sent).iter().all(Result::is_ok));
         let largest = test.harness.uplink.largest_request;
         assert!((8_000..=10_000).contains(&largest), "{largest}");
+    }
+}
+
+/// Returns the kilobytes of values in each round trip of 50 ms, from the first request on, and the values in the largest request.
+/// The caller can send 400 MB/s to six partitions.
+fn send_to_distant_broker(config: ProducerConfig, megabytes: u64) -> (Vec<usize>, usize) {
+    let load =
+        Load { value_bytes: 5_000, record_time: Duration::from_nanos(12_500), round_trip: Some(ms(50)) };
+    let (records, batch_time) = (megabytes * 200, Duration::from_micros(300));
+    let (_, requests) =
+        FullSpeed { config, partitions: 6, has_keys: true, records, batch_time }.run_with(load);
+    let (mut kilobytes, mut largest) = (Vec::new(), 0);
+    for request in &requests {
+        let round_trip = ((request.at - requests[0].at).as_millis() / 50) as usize;
+        kilobytes.resize(round_trip + 1, 0);
+        kilobytes[round_trip] += request.records * load.value_bytes / 1_000;
+        largest = largest.max(request.records * load.value_bytes);
+    }
+    (kilobytes, largest)
+}
+
+/// Five requests of 1 MiB would be 5,243 kB. The limit is now buffer.memory: about half of it is in flight, while the caller fills the rest.
+#[test]
+fn accumulator_72_distant_link_is_filled_within_ten_round_trips() {
+    let (kilobytes, _) = send_to_distant_broker(ProducerConfig::default(), 300);
+    assert!(kilobytes[..10].iter().any(|sent| *sent >= 15_000), "{kilobytes:?}");
+    let later = &kilobytes[10..20];
+    assert!(later.iter().all(|sent| *sent > 10_000), "{kilobytes:?}");
+    assert!(later.iter().sum::<usize>() > 10 * 15_000, "{kilobytes:?}");
+}
+
+#[test]
+fn accumulator_72_request_grows_only_with_idempotence_and_without_a_setting() {
+    for (settings, limit) in [
+        (&[("buffer.memory", "16777216")][..], 4 * MIB),
+        (&[("buffer.memory", "4000000")], MIB),
+        (&[("max.request.size", "1048576")], MIB),
+        (&[("max.request.size", "3000000")], 3_000_000),
+        (&[("acks", "1"), ("batch.size", "400000")], MIB),
+        (&[("enable.idempotence", "false"), ("batch.size", "400000")], MIB),
+    ] {
+        let (_, largest) = send_to_distant_broker(config_with(settings), 60);
+        assert!((limit / 2..=limit).contains(&largest), "{largest} bytes with {settings:?}");
+    }
+}
+
+/// Kafka closes the connection at a request above socket.request.max.bytes.
+#[test]
+fn accumulator_72_request_that_was_too_large_is_resent_with_the_same_batches() {
+    for (limit, compression) in
+        [(MIB, Compression::None), (MIB, Compression::Lz4), (3 * MIB, Compression::None)]
+    {
+        let mut test = Test::warm(ProducerConfig { compression, retries: 1, ..config() }, 1, &[1; 6]);
+        (test.harness.uplink.closes_above, test.harness.peer.latency) = (Some(limit), ms(50));
+        let connects = test.harness.peer.connects.len();
+        let took = deliver(&mut test, 14_000, 6);
+        let lost = test.harness.peer.connects.len() - connects;
+        assert!((1..=4).contains(&lost) && took < secs(3), "{lost} connections lost in {took:?} at {limit}");
+        let mut first_attempts = BTreeMap::new();
+        for batch in test.produced() {
+            let first = first_attempts
+                .entry((batch.partition, batch.header.base_sequence))
+                .or_insert(batch.bytes.clone());
+            assert!(*first == batch.bytes, "a retry has other bytes");
+        }
+    }
+}
+
+/// Like Kafka, the broker allows a burst of eleven seconds of its quota. Above that it reads no request until the excess is paid for.
+#[test]
+fn accumulator_72_quota_fails_no_record() {
+    for (quota, count) in [(100_000, 4_000), (1_000_000, 15_000)] {
+        let mut test = Test::warm(config(), 1, &[1; 6]);
+        let (logs, started_at) = (Rc::clone(&test.logs), test.harness.now);
+        let (mut received, mut muted_until) = (0, started_at);
+        test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
+            let topics = request.decode::<ProduceRequest>().topic_data;
+            let batches =
+                topics.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records);
+            received += batches.map(|batch| batch.len() as u64).sum::<u64>();
+            let read_at = muted_until.max(request.at);
+            muted_until = read_at.max(started_at + ms(received * 1_000 / quota).saturating_sub(secs(11)));
+            logs.borrow_mut().throttle = muted_until - read_at;
+            Reply::After(read_at - request.at, Box::new(logs.borrow_mut().serve(request, cluster)))
+        });
+        let connects = test.harness.peer.connects.len();
+        let took = deliver(&mut test, count, 6);
+        assert!(took < secs((count * RECORD_BYTES) as u64 / quota), "{took:?}");
+        assert_eq!(test.harness.peer.connects.len(), connects, "no further connection");
+    }
+}
+
+#[test]
+fn accumulator_61_sizes_that_are_set_also_shrink() {
+    for idempotence in ["true", "false"] {
+        let settings =
+            [("batch.size", "400000"), ("max.request.size", "4000000"), ("enable.idempotence", idempotence)];
+        let mut config = config_with(&settings);
+        config.batch_max_bytes = config.batch_size;
+        let mut test = Test::warm(config, 1, &[1; 6]);
+        test.harness.uplink.closes_above = Some(500_000);
+        let sent = queue(&mut test, 0..6_000, 6);
+        assert!(test.outcomes(sent).iter().all(Result::is_ok));
+        let largest = test.harness.uplink.largest_request;
+        assert!(largest > 2_000_000, "the first request has the size that is set: {largest}");
     }
 }
 

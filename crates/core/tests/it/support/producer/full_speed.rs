@@ -1,6 +1,6 @@
 //! Simulates a caller that sends at full speed and a broker that needs time for each batch, to measure how many records a batch gets.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,11 +17,12 @@ use milena_protocol::ApiKey;
 use milena_protocol::messages::{
     InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
+use milena_protocol::records::RecordBatches;
 
 use crate::support::{Harness, Peer, START, secs};
 
-/// The time that the caller needs for a record.
-const RECORD_TIME: Duration = Duration::from_nanos(200);
+const SMALL_RECORDS: Load =
+    Load { value_bytes: 100, record_time: Duration::from_nanos(200), round_trip: None };
 /// The time that the driver needs to check a partition or batch.
 const CHECK_TIME: Duration = Duration::from_nanos(10);
 /// The time that the driver needs for a batch.
@@ -39,6 +40,25 @@ pub struct FullSpeed {
     pub records: u64,
     /// The time that the broker needs for a batch.
     pub batch_time: Duration,
+}
+
+/// The records that the caller sends, and their way to the broker.
+#[derive(Clone, Copy, Debug)]
+pub struct Load {
+    pub value_bytes: usize,
+    /// The time that the caller needs for a record.
+    pub record_time: Duration,
+    /// `None` for the usual latency of the peer.
+    pub round_trip: Option<Duration>,
+}
+
+/// A produce request, as the broker has seen it.
+#[derive(Clone, Copy, Debug)]
+pub struct SeenRequest {
+    /// The time since the first record.
+    pub at: Duration,
+    pub batches: u32,
+    pub records: usize,
 }
 
 /// The result of a simulation.
@@ -64,6 +84,8 @@ struct Caller {
     shared: Arc<ProducerShared>,
     topic: Arc<TopicInfo>,
     has_keys: bool,
+    value: Vec<u8>,
+    record_time: Duration,
     sent: u64,
     /// When the caller can send its next record.
     free_at: Instant,
@@ -74,7 +96,7 @@ struct Caller {
 impl Caller {
     fn send(&mut self) {
         let key = self.sent.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
-        let mut record = Record::to("t").value([b'v'; 100].as_slice());
+        let mut record = Record::to("t").value(self.value.as_slice());
         if self.has_keys {
             record.key = Some(&key);
         } else {
@@ -96,7 +118,7 @@ impl Caller {
             }
         }
         self.sent += 1;
-        self.free_at += RECORD_TIME;
+        self.free_at += self.record_time;
     }
 
     /// Continues if the memory is available.
@@ -112,13 +134,19 @@ impl Caller {
 
 impl FullSpeed {
     pub fn run(&self) -> Measured {
-        let (mut harness, shared, counted) = self.start();
+        self.run_with(SMALL_RECORDS).0
+    }
+
+    pub fn run_with(&self, load: Load) -> (Measured, Vec<SeenRequest>) {
+        let (mut harness, shared, seen) = self.start(load);
         let topic = Arc::clone(shared.metadata().view().cluster.topic("t").expect("known"));
         let (sent, free_at) = (0, harness.now);
         let mut caller = Caller {
             shared: Arc::clone(&shared),
             topic,
             has_keys: self.has_keys,
+            value: vec![b'v'; load.value_bytes],
+            record_time: load.record_time,
             sent,
             free_at,
             waits: None,
@@ -140,23 +168,27 @@ impl FullSpeed {
             if caller.sent < self.records && caller.waits.is_none() && caller.free_at < woken {
                 continue;
             }
-            let (batches, checked_items) = (counted.get().1, work::checked_items());
+            let (requests, checked_items) = (seen.borrow().len(), work::checked_items());
             harness.turn_at(woken);
             harness.peer.requests.clear();
             turns += 1;
-            let new_batches = u32::try_from(counted.get().1 - batches).expect("a small number");
+            let new_batches = seen.borrow()[requests..].iter().map(|request| request.batches).sum::<u32>();
             let new_checks = u32::try_from(work::checked_items() - checked_items).expect("a small number");
             driver_free_at = harness.now + DRIVER_BATCH_TIME * new_batches + CHECK_TIME * new_checks;
             caller.poll_memory(driver_free_at);
         }
-        let (requests, batches) = counted.get();
+        let seen = seen.take();
+        let (requests, batches) =
+            (seen.len() as u64, seen.iter().map(|request| u64::from(request.batches)).sum());
         let (checked_items, took) = (work::checked_items() - checked_before, harness.now - begun);
-        Measured { records: self.records, batches, requests, turns, checked_items, took }
+        (Measured { records: self.records, batches, requests, turns, checked_items, took }, seen)
     }
 
-    /// A producer that knows its topic and has a producer id, and counters for the requests and batches that the broker gets.
-    #[expect(clippy::type_complexity, reason = "taken apart where it is called")]
-    fn start(&self) -> (Harness<ProducerEngine>, Arc<ProducerShared>, Rc<Cell<(u64, u64)>>) {
+    /// A producer that knows its topic and has a producer id, and the list of the requests that the broker gets.
+    fn start(
+        &self,
+        load: Load,
+    ) -> (Harness<ProducerEngine>, Arc<ProducerShared>, Rc<RefCell<Vec<SeenRequest>>>) {
         let mut config = self.config.clone();
         config.client.bootstrap = vec![("b1".to_owned(), 9092)];
         let mut peer = Peer::new(1);
@@ -164,24 +196,33 @@ impl FullSpeed {
         peer.script(ApiKey::InitProducerId, |request, _| {
             request.respond(&InitProducerIdResponse { producer_id: 1, ..Default::default() })
         });
-        let counted = Rc::new(Cell::new((0, 0)));
-        let (count, batch_time, mut free_at) = (Rc::clone(&counted), self.batch_time, START);
-        peer.script(ApiKey::Produce, move |request, _| {
-            let (response, batches) = acknowledge(&request.decode());
-            count.set((count.get().0 + 1, count.get().1 + u64::from(batches)));
-            free_at = free_at.max(request.at) + REQUEST_TIME + batch_time * batches;
-            crate::support::Reply::After(free_at - request.at, Box::new(request.respond(&response)))
-        });
         let (engine, shared) = ProducerEngine::new(config, 1, START);
         let mut harness = Harness::new(engine, peer);
         shared.metadata().want_topic("t");
         harness.run_until(secs(10), |_| shared.metadata().view().cluster.topic("t").is_some());
-        (harness, shared, counted)
+        if let Some(round_trip) = load.round_trip {
+            harness.advance(secs(1));
+            harness.peer.latency = round_trip;
+        }
+        let seen = Rc::new(RefCell::new(Vec::new()));
+        let (noted, batch_time, begun) = (Rc::clone(&seen), self.batch_time, harness.now);
+        let mut free_at = START;
+        harness.peer.script(ApiKey::Produce, move |request, _| {
+            let (response, batches, records) = acknowledge(&request.decode());
+            noted.borrow_mut().push(SeenRequest { at: request.at - begun, batches, records });
+            free_at = free_at.max(request.at) + REQUEST_TIME + batch_time * batches;
+            crate::support::Reply::After(free_at - request.at, Box::new(request.respond(&response)))
+        });
+        (harness, shared, seen)
     }
 }
 
-fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32) {
+/// Returns the response, and the numbers of batches and records.
+fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32, usize) {
     let mut batches = 0;
+    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let all_batches = partitions.flat_map(|data| RecordBatches::new(data.records.clone().expect("a batch")));
+    let records = all_batches.map(|batch| batch.expect("a valid batch").header().record_count as usize).sum();
     let topics = request.topic_data.iter().map(|topic| {
         let respond = |index| PartitionProduceResponse { index, ..Default::default() };
         let partition_responses: Vec<_> =
@@ -189,5 +230,5 @@ fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32) {
         batches += u32::try_from(partition_responses.len()).expect("a small number");
         TopicProduceResponse { name: topic.name.clone(), topic_id: topic.topic_id, partition_responses }
     });
-    (ProduceResponse { responses: topics.collect(), ..Default::default() }, batches)
+    (ProduceResponse { responses: topics.collect(), ..Default::default() }, batches, records)
 }
