@@ -77,12 +77,7 @@ impl Sender {
                 return;
             }
             self.compress(node, turn);
-            if self
-                .routes
-                .nodes
-                .get(&node)
-                .is_some_and(|queue| queue.awaits_first_request && queue.compression_jobs > 0)
-            {
+            if self.awaits_compression(node, &turn.client.network) {
                 return;
             }
             let drained = self.drain(node, turn);
@@ -90,6 +85,16 @@ impl Sender {
                 return;
             }
         }
+    }
+
+    /// Whether the next request waits for the batches that are still being compressed (accumulator_73).
+    ///
+    /// The jobs end one after the other. If each result were sent at once, a request would carry a single batch, and five batches in flight
+    /// do not fill a distant link. With acks=all, the leader would also wait for its followers once for each batch. So only an idle broker
+    /// gets the first batch at once.
+    fn awaits_compression(&self, node: NodeId, network: &NetworkClient) -> bool {
+        let Some(queue) = self.routes.nodes.get(&node) else { return false };
+        queue.compression_jobs > 0 && (queue.awaits_first_request || network.in_flight(node) > 0)
     }
 
     /// Records since when the node has had batches but has not accepted them, for partitioner.availability.timeout.ms.

@@ -400,6 +400,17 @@ fn accumulator_61_sizes_that_are_set_also_shrink() {
 }
 
 #[test]
+fn accumulator_73_busy_broker_gets_compressed_batches_together() {
+    let mut test = Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1; 6]);
+    test.harness.peer.latency = ms(50);
+    deliver(&mut test, 6_000, 6);
+    test.logs.borrow_mut().produced.clear();
+    let took = deliver(&mut test, 14_000, 6);
+    let requests: BTreeSet<_> = test.produced().iter().map(|batch| batch.request).collect();
+    assert!(took <= ms(100) && test.produced().len() >= 3 * requests.len(), "{requests:?} in {took:?}");
+}
+
+#[test]
 fn accumulator_64_batches_do_not_grow_without_idempotence() {
     for acks in [Acks::None, Acks::Leader] {
         for compression in [Compression::None, Compression::Lz4] {
