@@ -389,7 +389,7 @@ impl<C: Connector> Probe<C> {
                     self.error = Some(self.steps.fail(failure));
                 }
             }
-            StateChange::Connecting | StateChange::Suspected { .. } | StateChange::Cleared => {}
+            StateChange::Connecting | StateChange::Unresponsive { .. } | StateChange::RespondsAgain => {}
         }
     }
 }

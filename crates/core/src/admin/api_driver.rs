@@ -267,10 +267,10 @@ impl AdminApiDriver {
                 || (client.asked_node(*token).is_none() && client.network.connection_failed(node, now))
             {
                 dead.push((*token, node));
-            } else if is_due && client.network.is_suspected(node) {
+            } else if is_due && client.network.is_unresponsive(node) {
                 *check_at = client.ask_about_broker(node, now);
             } else if is_due {
-                client.metadata.request_update(RefreshReason::Suspected(node));
+                client.metadata.request_update(RefreshReason::Unresponsive(node));
             }
         }
         for (token, node) in dead {

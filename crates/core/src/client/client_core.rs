@@ -188,7 +188,7 @@ impl ClientCore {
         wait_reason_of(self.unsent.get(token)?, &self.metadata, &self.network, &self.coordinators, now)
     }
 
-    /// Asks whether a suspected broker is still in the cluster. Returns when to ask again.
+    /// Asks whether an unresponsive broker is still in the cluster. Returns when to ask again.
     pub(crate) fn ask_about_broker(&mut self, node: NodeId, now: Instant) -> Instant {
         self.updater.ask_about_broker(node, &mut self.metadata, now)
     }
@@ -414,7 +414,7 @@ pub trait RequestManager<S>: Send + Debug {
     /// Handles new leaders, topic ids, partitions or brokers. [`ClientCore::metadata`] already contains them.
     fn handle_metadata(&mut self, _change: &MetadataChange, _turn: &mut Turn<'_, S>) {}
 
-    /// Handles a broker that was connected or disconnected, or that became suspected or responds again.
+    /// Handles a broker that was connected or disconnected, or that became unresponsive or responds again.
     fn handle_node(&mut self, _change: &NodeStateChange, _turn: &mut Turn<'_, S>) {}
 
     /// Handles the end of a job that this manager has passed to [`ClientCore::run`].

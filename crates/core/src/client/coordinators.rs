@@ -14,8 +14,8 @@ use crate::time::Instant;
 /// Maximum number of known coordinators. Above it, all are removed and looked up again.
 const COORDINATORS_MAX: usize = 10_000;
 
-/// Interval for looking up a suspected coordinator again.
-pub(super) const SUSPICION_INTERVAL: Duration = Duration::from_millis(250);
+/// Interval for looking up an unresponsive coordinator again.
+pub(super) const UNRESPONSIVE_LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The state of the lookup of one coordinator.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ impl Coordinators {
             Some(Lookup::Found { node, at, .. }) if now < *at + max_age(*node) => {
                 return Some(*node);
             }
-            Some(Lookup::Found { node, source, .. }) if max_age(*node) <= SUSPICION_INTERVAL => {
+            Some(Lookup::Found { node, source, .. }) if max_age(*node) <= UNRESPONSIVE_LOOKUP_INTERVAL => {
                 self.doubted_sources.extend(*source);
             }
             Some(Lookup::Asked(_)) => return None,
@@ -91,8 +91,10 @@ impl Coordinators {
     /// When to check again whether the coordinator needs a lookup.
     pub(super) fn next_check_at(&self, key: &CoordinatorKey, now: Instant) -> Instant {
         match self.lookups.get(key) {
-            Some(Lookup::Found { at, .. }) if now < *at + SUSPICION_INTERVAL => *at + SUSPICION_INTERVAL,
-            _ => now + SUSPICION_INTERVAL,
+            Some(Lookup::Found { at, .. }) if now < *at + UNRESPONSIVE_LOOKUP_INTERVAL => {
+                *at + UNRESPONSIVE_LOOKUP_INTERVAL
+            }
+            _ => now + UNRESPONSIVE_LOOKUP_INTERVAL,
         }
     }
 

@@ -24,7 +24,7 @@ pub struct UnsentRequest {
     pub request: SharedRequest,
     /// When the request fails if there is no response.
     pub deadline: Instant,
-    /// How long the broker may intentionally delay the response. Only a longer silence makes the broker suspicious.
+    /// How long the broker may intentionally delay the response. Only a longer silence counts as unresponsive.
     pub may_wait: Duration,
     /// How long one attempt waits for its response. None means request.timeout.ms plus `may_wait`.
     pub timeout: Option<Duration>,

@@ -90,7 +90,8 @@ impl TelemetryManager {
 
     /// Returns false if no connection takes the request now.
     fn send<S>(&mut self, request: impl Request, turn: &mut Turn<'_, S>) -> bool {
-        let is_usable = |node: &NodeId| self.nodes.contains(node) && !turn.client.network.is_suspected(*node);
+        let is_usable =
+            |node: &NodeId| self.nodes.contains(node) && !turn.client.network.is_unresponsive(*node);
         self.node = self.node.filter(is_usable).or_else(|| {
             self.nodes.iter().copied().filter(is_usable).min_by_key(|_| self.rng.random::<u32>())
         });

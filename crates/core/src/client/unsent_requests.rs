@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
-use super::coordinators::{Coordinators, SUSPICION_INTERVAL};
+use super::coordinators::{Coordinators, UNRESPONSIVE_LOOKUP_INTERVAL};
 use super::submitted_request::SubmittedRequest;
 use super::{Completion, Target, UnsentRequest};
 use crate::backoff::RetryBackoff;
@@ -25,7 +25,7 @@ use crate::time::Instant;
 const ROUTE_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
 /// The interval for looking up a coordinator that delays its response. JoinGroup may normally wait for minutes, so a dead
-/// coordinator does not become suspected.
+/// coordinator does not become unresponsive.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Where a request can be sent now.
@@ -386,12 +386,12 @@ fn route(
     if let Target::Coordinator(key) = &submitted.target {
         let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some() || network.is_unlisted(*node);
         // Another broker may have taken over from one that has left the cluster, is silent or cannot be reached.
-        let is_suspected = |node: NodeId| {
+        let is_unresponsive = |node: NodeId| {
             !is_known(&node)
-                || network.is_suspected_for((node, submitted.request.lane).into())
+                || network.is_unresponsive_for((node, submitted.request.lane).into())
                 || network.unavailability(node, now).is_some()
         };
-        let max_age = |node| if is_suspected(node) { SUSPICION_INTERVAL } else { Duration::MAX };
+        let max_age = |node| if is_unresponsive(node) { UNRESPONSIVE_LOOKUP_INTERVAL } else { Duration::MAX };
         let found = coordinators.find(key, max_age, submitted.request.deadline, now);
         // The result of the lookup triggers another attempt.
         return found.map_or(Route::Wait(Instant::FAR_FUTURE), |node| {
@@ -421,12 +421,12 @@ fn watch_coordinator(
 ) -> Result<Instant, NodeId> {
     let Target::Coordinator(key) = &submitted.target else { return Ok(Instant::FAR_FUTURE) };
     let asked = submitted.attempts.last_node();
-    let is_suspected =
-        asked.is_some_and(|asked| network.is_suspected_for((asked, submitted.request.lane).into()));
-    if !is_suspected && now < submitted.submitted_at + WATCH_INTERVAL {
+    let is_unresponsive =
+        asked.is_some_and(|asked| network.is_unresponsive_for((asked, submitted.request.lane).into()));
+    if !is_unresponsive && now < submitted.submitted_at + WATCH_INTERVAL {
         return Ok(coordinators.next_check_at(key, now));
     }
-    let max_age = if is_suspected { SUSPICION_INTERVAL } else { WATCH_INTERVAL };
+    let max_age = if is_unresponsive { UNRESPONSIVE_LOOKUP_INTERVAL } else { WATCH_INTERVAL };
     match asked.zip(coordinators.find(key, |_| max_age, submitted.request.deadline, now)) {
         Some((asked, found)) if asked != found => Err(asked),
         _ => Ok(coordinators.next_check_at(key, now)),

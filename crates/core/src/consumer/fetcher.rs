@@ -265,7 +265,7 @@ impl Fetcher {
         let two_fetches = (self.config.fetch_max_wait + self.config.client.request_timeout) * 2;
         let valid_until = turn.now + self.config.client.metadata_max_age.max(two_fetches);
         let info = turn.client.metadata.cluster().partition(&partition.topic, partition.partition);
-        if is_online(info, follower) && !turn.client.network.is_suspected(follower) {
+        if is_online(info, follower) && !turn.client.network.is_unresponsive(follower) {
             turn.state.subscription.read_from_follower(partition, follower, valid_until);
         } else {
             self.name_rack_at = valid_until;
@@ -442,7 +442,7 @@ fn target_of(
     let leader_epoch = info.and_then(|info| info.leader_epoch);
     let follower = known
         .read_replica(turn.now)
-        .filter(|replica| is_online(info, *replica) && !turn.client.network.is_suspected(*replica));
+        .filter(|replica| is_online(info, *replica) && !turn.client.network.is_unresponsive(*replica));
     let Some(leader) = cluster.leader(&partition.topic, partition.partition).map(|leader| leader.id) else {
         turn.client.metadata.add_topic(&partition.topic, turn.now);
         retry_later(partition, turn);
@@ -538,7 +538,7 @@ impl RequestManager<ConsumerState> for Fetcher {
     fn handle_node(&mut self, change: &NodeStateChange, turn: &mut Turn<'_, ConsumerState>) {
         let is_lost = match change.change {
             // Handle the first unresponsive connection of a broker only.
-            StateChange::Suspected { .. } => true,
+            StateChange::Unresponsive { .. } => true,
             StateChange::Disconnected { .. } => change.node.lane == Lane::Fetch,
             _ => false,
         };
@@ -559,7 +559,7 @@ impl RequestManager<ConsumerState> for Fetcher {
             return true;
         }
         let (network, now) = (&turn.client.network, turn.now);
-        self.nodes.retain(|id, _| !network.is_suspected(*id) && !network.connection_failed(*id, now));
+        self.nodes.retain(|id, _| !network.is_unresponsive(*id) && !network.connection_failed(*id, now));
         let mut is_done = true;
         for (id, node) in self.nodes.iter_mut() {
             if node.session.is_open() && turn.client.network.ready(*id, now) {

@@ -205,21 +205,21 @@ impl Metadata {
         self.view.version
     }
 
-    /// Requests the topics with a leader for which `is_suspected` returns true, without backoff, because they may have new leaders. Does
+    /// Requests the topics with a leader for which `is_unresponsive` returns true, without backoff, because they may have new leaders. Does
     /// nothing if a request is already in progress. Returns false if no such broker leads a partition.
-    pub(crate) fn ask_about_leaders(&mut self, is_suspected: impl Fn(NodeId) -> bool) -> bool {
+    pub(crate) fn ask_about_leaders(&mut self, is_unresponsive: impl Fn(NodeId) -> bool) -> bool {
         let mut asked = false;
         let cluster = Arc::clone(&self.view.cluster);
         let leading = cluster.topics().filter_map(|topic| {
             let leaders = topic.partitions.iter().filter_map(|partition| partition.leader);
-            leaders.into_iter().find(|leader| is_suspected(*leader)).map(|leader| (topic, leader))
+            leaders.into_iter().find(|leader| is_unresponsive(*leader)).map(|leader| (topic, leader))
         });
         for (topic, leader) in leading {
             asked = true;
             if self.refresh.is_in_flight() {
                 break;
             }
-            let reason = RefreshReason::Suspected(leader);
+            let reason = RefreshReason::Unresponsive(leader);
             match self.topics {
                 MetadataTopics::Wanted => {
                     self.wanted.ask_at_once(&topic.name, self.refresh.next_version(), reason);
@@ -298,8 +298,10 @@ impl Metadata {
         let names: Vec<Arc<str>> =
             self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
         // A missing topic or leader shows in the response itself.
-        let expects_change =
-            self.wanted.topics_to_request().any(|(_, reason)| matches!(reason, RefreshReason::Suspected(_)));
+        let expects_change = self
+            .wanted
+            .topics_to_request()
+            .any(|(_, reason)| matches!(reason, RefreshReason::Unresponsive(_)));
         Some(PlannedRequest { expects_change, ..self.begin_partial(names, reason, now) })
     }
 

@@ -30,7 +30,7 @@ pub enum RefreshReason {
     /// A broker did not answer within request.timeout.ms.
     RequestTimedOut(NodeId),
     /// A broker has not responded for much longer than usual.
-    Suspected(NodeId),
+    Unresponsive(NodeId),
     /// A record is for a partition without a leader.
     UnknownLeader,
     /// An error in another response shows that the metadata is outdated.
@@ -56,12 +56,12 @@ impl RefreshReason {
             | Self::Periodic
             | Self::NewTopic
             | Self::Requested
-            // The client's search for another broker causes these too. A leader that fails becomes suspected.
+            // The client's search for another broker causes these too. A leader that fails becomes unresponsive.
             | Self::Connecting(_)
             | Self::Disconnected(_)
             | Self::RequestTimedOut(_) => false,
             Self::Missing
-            | Self::Suspected(_)
+            | Self::Unresponsive(_)
             | Self::UnknownLeader
             | Self::Stale(_)
             | Self::ResponseError(_)
@@ -83,7 +83,7 @@ impl fmt::Display for RefreshReason {
             Self::Connecting(node) => write!(f, "connecting to {node}"),
             Self::Disconnected(node) => write!(f, "disconnected from {node}"),
             Self::RequestTimedOut(node) => write!(f, "request to {node} timed out"),
-            Self::Suspected(node) => write!(f, "{node} does not answer"),
+            Self::Unresponsive(node) => write!(f, "{node} does not answer"),
             Self::UnknownLeader => f.write_str("partition without leader"),
             Self::Stale(code) => write!(f, "answered {}", code.name()),
             Self::ResponseError(code) => write!(f, "last answer had {}", code.name()),

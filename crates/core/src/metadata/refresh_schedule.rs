@@ -192,7 +192,7 @@ impl RefreshSchedule {
 
     /// Starts the backoff before the next request.
     pub(super) fn start_backoff(&mut self, now: Instant) {
-        // Requests about a suspected leader follow each other without a backoff. They must not postpone a full refresh for ever (metadata_71).
+        // Requests about an unresponsive leader follow each other without a backoff. They must not postpone a full refresh for ever (metadata_71).
         let is_full_waiting = !self.full_in_flight && (self.needed.is_some() || now >= self.expires_at());
         if self.was_partial && is_full_waiting {
             return;

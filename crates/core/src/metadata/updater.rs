@@ -25,8 +25,8 @@ const OLDEST_VERSION_WITHOUT_CREATION: i16 = 4;
 /// If a metadata request has no response after this time, the updater sends it to another broker too. The first response counts.
 const HEDGE_AFTER: Duration = Duration::from_millis(250);
 
-/// While a suspected broker leads partitions, the updater asks for their leaders at this interval.
-const SUSPICION_INTERVAL: Duration = Duration::from_millis(250);
+/// While an unresponsive broker leads partitions, the updater asks for their leaders at this interval.
+const UNRESPONSIVE_LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A metadata request in flight.
 #[derive(Debug)]
@@ -55,9 +55,9 @@ pub struct MetadataUpdater {
     polled_at: Instant,
     /// The snapshot that the network client has. Compared by pointer to detect a change.
     known_nodes: Option<Arc<Cluster>>,
-    /// While a broker is suspected: when to ask for the leaders of its partitions again.
+    /// While a broker is unresponsive: when to ask for the leaders of its partitions again.
     ask_leaders_at: Instant,
-    /// The earliest time of the next such request. Limits the rate if several brokers become suspected.
+    /// The earliest time of the next such request. Limits the rate if several brokers become unresponsive.
     may_ask_leaders_at: Instant,
 }
 
@@ -95,7 +95,7 @@ impl MetadataUpdater {
         self.blocked = false;
         self.wake_at = Instant::FAR_FUTURE;
         self.trigger_rebootstrap(metadata, network, now);
-        self.ask_about_suspects(metadata, network, now);
+        self.ask_about_unresponsive_leaders(metadata, network, now);
         self.hedge(network, now);
         // At most two requests are due: one for all topics and one for some topics.
         while now >= metadata.next_update_at() {
@@ -154,29 +154,34 @@ impl MetadataUpdater {
         false
     }
 
-    /// While suspected brokers lead partitions, asks the other brokers for the current leaders, at an interval.
-    fn ask_about_suspects(&mut self, metadata: &mut Metadata, network: &NetworkClient, now: Instant) {
+    /// While unresponsive brokers lead partitions, asks the other brokers for the current leaders, at an interval.
+    fn ask_about_unresponsive_leaders(
+        &mut self,
+        metadata: &mut Metadata,
+        network: &NetworkClient,
+        now: Instant,
+    ) {
         if now < self.ask_leaders_at {
             return;
         }
-        let suspected = |node| network.is_suspected(node);
-        let lead = network.any_suspected() && metadata.ask_about_leaders(suspected);
+        let unresponsive = |node| network.is_unresponsive(node);
+        let lead = network.has_unresponsive_node() && metadata.ask_about_leaders(unresponsive);
         if lead {
-            self.may_ask_leaders_at = now + SUSPICION_INTERVAL;
+            self.may_ask_leaders_at = now + UNRESPONSIVE_LOOKUP_INTERVAL;
         }
         self.ask_leaders_at = if lead { self.may_ask_leaders_at } else { Instant::FAR_FUTURE };
     }
 
-    /// Asks whether a suspected broker is still in the cluster, at most once in an interval. Returns when to ask again.
+    /// Asks whether an unresponsive broker is still in the cluster, at most once in an interval. Returns when to ask again.
     pub(crate) fn ask_about_broker(
         &mut self,
         node: NodeId,
         metadata: &mut Metadata,
         now: Instant,
     ) -> Instant {
-        metadata.request_update(RefreshReason::Suspected(node));
+        metadata.request_update(RefreshReason::Unresponsive(node));
         if now >= self.may_ask_leaders_at {
-            self.may_ask_leaders_at = now + SUSPICION_INTERVAL;
+            self.may_ask_leaders_at = now + UNRESPONSIVE_LOOKUP_INTERVAL;
             metadata.retry_at_once(now);
         }
         self.may_ask_leaders_at
@@ -206,7 +211,8 @@ impl MetadataUpdater {
     /// The least loaded node that has not failed recently, unless it has been connecting for so long that it may be dead.
     fn untried(&self, network: &mut NetworkClient, now: Instant) -> Option<LeastLoaded> {
         let found = network.least_loaded_but(now, |node| self.failed.contains(&node))?;
-        (found.readiness != NodeReadiness::Connecting || !network.is_suspected(found.node)).then_some(found)
+        (found.readiness != NodeReadiness::Connecting || !network.is_unresponsive(found.node))
+            .then_some(found)
     }
 
     fn send(
@@ -336,11 +342,11 @@ impl MetadataUpdater {
             }
             StateChange::Ready if node >= 0 => metadata.note_broker_ready(),
             // The next poll asks another broker for the leaders, unless it has just done so.
-            StateChange::Suspected { .. } => {
+            StateChange::Unresponsive { .. } => {
                 self.ask_leaders_at = self.ask_leaders_at.min(self.may_ask_leaders_at);
                 metadata.note_silence(address);
             }
-            StateChange::Connecting | StateChange::Ready | StateChange::Cleared => {}
+            StateChange::Connecting | StateChange::Ready | StateChange::RespondsAgain => {}
             StateChange::Disconnected { cause, .. } => {
                 let Some(failure) = change.failure() else { return };
                 // After a dropped first request, the next attempt finds the reason.

@@ -13,7 +13,7 @@ use super::channel::{Channel, InFlightRequest};
 use super::connect_race::{ADDRESSES_MAX, ConnectRace, OtherClusters};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
 use super::refusals::Refusals;
-use super::suspicion::{FailedAttempt, Outage, ResponseTimes, elapsed};
+use super::responsiveness::{FailedAttempt, Outage, ResponseTimes, elapsed};
 use super::{ConnectionId, Lane, NodeId, NodeLane, SizeController};
 use crate::authentication::AuthenticationFailure;
 use crate::backoff::ExponentialBackoff;
@@ -121,8 +121,8 @@ pub(super) struct NodeConnection {
     moved_at: Instant,
     /// The time of the last response.
     pub(super) answered_at: Instant,
-    /// When the node became suspected. `None` after its next response.
-    pub(super) suspected_since: Option<Instant>,
+    /// When the node became unresponsive. `None` after its next response.
+    pub(super) unresponsive_since: Option<Instant>,
     /// Whether this is a bootstrap address that is no longer needed. It is used until a broker from the metadata is ready.
     pub(super) retiring: bool,
     /// The current or last address.
@@ -165,7 +165,7 @@ impl NodeConnection {
             sizes,
             moved_at: Instant::ORIGIN,
             answered_at: Instant::ORIGIN,
-            suspected_since: None,
+            unresponsive_since: None,
             retiring: false,
             last_address: None,
             may_require_sasl: false,
@@ -216,8 +216,8 @@ impl NodeConnection {
 
     /// Whether an attempt has recently failed, or the host does not answer the current one.
     pub(super) fn has_failed_to_connect(&self) -> bool {
-        let is_silent =
-            self.state == ConnectionState::Connecting && self.suspected_since > Some(self.connecting_since);
+        let is_silent = self.state == ConnectionState::Connecting
+            && self.unresponsive_since > Some(self.connecting_since);
         is_silent || self.outage.recent_failure.is_some()
     }
 
@@ -255,7 +255,7 @@ impl NodeConnection {
     pub(super) fn unavailability(&self, now: Instant) -> Option<Arc<str>> {
         let address = &self.address;
         if self.state == ConnectionState::Ready {
-            let oldest = self.oldest().filter(|_| self.suspected_since.is_some())?;
+            let oldest = self.oldest().filter(|_| self.unresponsive_since.is_some())?;
             return Some(
                 format!("{address} has not responded for {:?}", elapsed(oldest.sent_at, now)).into(),
             );
@@ -292,16 +292,16 @@ impl NodeConnection {
         )
     }
 
-    /// The silence after which the node is suspected.
+    /// The silence after which the node is unresponsive.
     fn silence_bound(&self, floor: Duration) -> Duration {
         self.response_times.bound(floor).max(self.sizes.expected_transfer_time())
     }
 
     /// When to look up the host's name again, because its open connection is silent. The host may have a new address.
     pub(super) fn lookup_at(&self) -> Instant {
-        match (&self.channel, self.suspected_since, self.next_lookup_at) {
-            (Some(_), Some(suspected_since), Some(next_lookup_at)) => {
-                suspected_since.max(next_lookup_at).max(self.may_follow_name_at)
+        match (&self.channel, self.unresponsive_since, self.next_lookup_at) {
+            (Some(_), Some(unresponsive_since), Some(next_lookup_at)) => {
+                unresponsive_since.max(next_lookup_at).max(self.may_follow_name_at)
             }
             _ => Instant::FAR_FUTURE,
         }
@@ -312,9 +312,9 @@ impl NodeConnection {
         self.silent_since().map_or(Instant::ORIGIN, |since| since + self.setup_time.min(ABANDON_DELAY_MAX))
     }
 
-    /// When the silence becomes suspicious. `None` if no response is expected, or the node is already suspected.
-    pub(super) fn suspect_at(&self, floor: Duration) -> Option<Instant> {
-        if self.suspected_since.is_some() {
+    /// When the node counts as unresponsive if it stays silent. `None` if no response is expected, or the node is already unresponsive.
+    pub(super) fn unresponsive_at(&self, floor: Duration) -> Option<Instant> {
+        if self.unresponsive_since.is_some() {
             return None;
         }
         match self.state {

@@ -12,8 +12,8 @@ mod node_api_versions;
 mod node_lane;
 mod refusals;
 mod request;
+mod responsiveness;
 mod size_controller;
-mod suspicion;
 
 pub use crate::cluster::NodeId;
 pub use crate::engine::ConnectionId;

@@ -101,8 +101,8 @@ pub struct ClientRequest {
     pub versions: VersionRange,
     /// request.timeout.ms for this request. The client closes the connection when it has passed.
     pub timeout: Duration,
-    /// How long the broker may intentionally delay the response, as in Fetch and JoinGroup. Only a longer silence makes the broker
-    /// suspicious. Included in `timeout`.
+    /// How long the broker may intentionally delay the response, as in Fetch and JoinGroup. Only a longer silence counts as
+    /// unresponsive. Included in `timeout`.
     pub may_wait: Duration,
     /// Whether the broker sends a response. Without one (produce with acks=0) the request is complete when it is written.
     pub expects_response: bool,

@@ -33,7 +33,7 @@ fn fetch(harness: &mut Harness<Bare>, may_wait: Duration) {
 
 fn suspicions(harness: &Harness<Bare>) -> usize {
     let changes = harness.engine.changes.iter();
-    changes.filter(|change| matches!(change.change, StateChange::Suspected { .. })).count()
+    changes.filter(|change| matches!(change.change, StateChange::Unresponsive { .. })).count()
 }
 
 #[test]
@@ -65,9 +65,9 @@ fn broker_is_suspected_after_the_long_poll_timeout() {
     harness.peer.broker(1).silent = true;
     fetch(&mut harness, secs(2));
     harness.advance(ms(2_400));
-    assert!(!harness.engine.network.is_suspected(1));
+    assert!(!harness.engine.network.is_unresponsive(1));
     harness.advance(ms(200));
-    assert!(harness.engine.network.is_suspected(1), "500 ms after it should have answered");
+    assert!(harness.engine.network.is_unresponsive(1), "500 ms after it should have answered");
 }
 
 #[test]

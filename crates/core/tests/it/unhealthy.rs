@@ -524,7 +524,7 @@ fn unhealthy_38_new_suspect_is_avoided_immediately() {
             test.harness.advance(ms(1));
         }
         kept.push(test.send_now(2, "finds out"));
-        while !test.harness.engine.network().is_suspected(3) {
+        while !test.harness.engine.network().is_unresponsive(3) {
             kept.push(test.send_now(0, "meanwhile"));
             test.harness.advance(ms(1));
         }

@@ -171,7 +171,7 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
         // are allowed.
         let length = STEP * if stall % 4 == 3 { 6 } else { 2 };
         while begun.elapsed() < length {
-            asked_because(&producer, |reason| matches!(reason, RefreshReason::Suspected(_))).await?;
+            asked_because(&producer, |reason| matches!(reason, RefreshReason::Unresponsive(_))).await?;
         }
         cluster.resume(SLOW)?;
         all_acknowledged(under_way).await?;

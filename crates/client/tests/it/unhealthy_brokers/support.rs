@@ -125,7 +125,7 @@ pub(crate) fn led_by(cluster: &EmbeddedCluster, id: i32) -> i32 {
 
 /// Waits until the producer has refreshed its metadata because the broker does not answer.
 pub(crate) async fn suspected(producer: &Producer, broker: i32) -> TestResult {
-    asked_because(producer, |reason| reason == RefreshReason::Suspected(broker)).await
+    asked_because(producer, |reason| reason == RefreshReason::Unresponsive(broker)).await
 }
 
 /// Waits until the producer has completed a metadata refresh with this reason.

@@ -129,7 +129,7 @@ impl NetworkClient {
         if addresses.is_empty() {
             return;
         }
-        let is_unresponsive = self.is_suspected_for(node);
+        let is_unresponsive = self.is_unresponsive_for(node);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         if let Some(channel) = &state.channel {
             let has_moved = state.last_address.is_some_and(|connected| !addresses.contains(&connected));
@@ -178,8 +178,8 @@ impl NetworkClient {
         if let Some(written) = channel.in_flight.take_written() {
             self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
             if self.in_flight(node) == 0 {
-                // With acks=0 no response will end the suspicion.
-                self.clear_suspicion(node, now);
+                // With acks=0 no response will show that the broker is alive.
+                self.mark_responsive(node, now);
             }
         }
     }
@@ -189,7 +189,7 @@ impl NetworkClient {
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.receiving_since.get_or_insert(now);
         state.record_progress(now);
-        self.clear_suspicion(node, now);
+        self.mark_responsive(node, now);
     }
 
     fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
@@ -217,11 +217,11 @@ impl NetworkClient {
         if request.is_handshake() {
             // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
             state.setup_deadline = now + step_timeout;
-            // This does not end a suspicion: a broker that answers may still fail the handshake.
+            // The broker still counts as unresponsive: a broker that answers may still fail the handshake.
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
             state.last_used = now;
-            self.clear_suspicion(node, now);
+            self.mark_responsive(node, now);
             self.metrics.note_response(node.id, &request, now);
             self.complete(node, &request, Ok(response));
             self.drop_retiring(now);
@@ -361,7 +361,7 @@ impl NetworkClient {
             });
         }
         state.ready(now);
-        self.clear_suspicion(node, now);
+        self.mark_responsive(node, now);
         self.note_change(node, StateChange::Ready);
         self.drop_retiring(now);
     }

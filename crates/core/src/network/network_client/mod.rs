@@ -58,12 +58,12 @@ pub enum StateChange {
     Ready,
     /// The node has been silent for longer than both its usual response time and `milena.suspicion.floor.ms`, or the connection ended
     /// without a response.
-    Suspected {
+    Unresponsive {
         /// The duration without a response.
         silent: Duration,
     },
-    /// A suspected node has responded.
-    Cleared,
+    /// An unresponsive node has responded.
+    RespondsAgain,
     /// The connection or the attempt has ended.
     Disconnected {
         /// The kind of reason.
@@ -95,7 +95,7 @@ pub enum DisconnectCause {
     ProtocolViolation,
     /// A request has timed out.
     RequestTimedOut,
-    /// The client has given up the connection to a suspected broker: its responses were no longer needed, or its name no longer leads to
+    /// The client has given up the connection to an unresponsive broker: its responses were no longer needed, or its name no longer leads to
     /// the connected address.
     Abandoned,
     /// The connection was unused for connections.max.idle.ms.
@@ -120,10 +120,10 @@ pub struct NetworkClient {
     checks_identity: bool,
     /// Whether requests in flight still wait for a broker that has left the metadata. Only some producers need that.
     pub(crate) awaits_removed_brokers: bool,
-    /// `None` to disable suspicions.
+    /// The shortest silence after which a broker counts as unresponsive. `None` if it never does.
     suspicion_floor: Option<Duration>,
-    /// How often the set of suspected nodes has changed.
-    suspicion_changes: u64,
+    /// How often the set of unresponsive nodes has changed.
+    responsiveness_changes: u64,
     backoffs: Backoffs,
     rng: SmallRng,
     nodes: ClusterConnectionStates,
@@ -190,7 +190,7 @@ impl NetworkClient {
             checks_identity: config.checks_identity(),
             awaits_removed_brokers: false,
             suspicion_floor: Some(config.suspicion_floor).filter(|floor| !floor.is_zero()),
-            suspicion_changes: 0,
+            responsiveness_changes: 0,
             backoffs: Backoffs::new(config),
             rng: SmallRng::seed_from_u64(seed),
             nodes: ClusterConnectionStates::new(config.request_timeout),
@@ -276,7 +276,7 @@ impl NetworkClient {
 
     fn forget(&mut self, node: NodeLane, reason: &str, now: Instant) {
         self.disconnect(node, DisconnectCause::Dropped, reason, now);
-        self.suspicion_changes += 1;
+        self.responsiveness_changes += 1;
         self.nodes.remove(node);
     }
 
@@ -414,21 +414,21 @@ impl NetworkClient {
 
     /// Whether the node has not responded for longer than usual. The client then avoids the node, and only checks whether it responds
     /// again.
-    pub fn is_suspected(&self, node: NodeId) -> bool {
-        self.is_suspected_for((node, Lane::Main).into())
+    pub fn is_unresponsive(&self, node: NodeId) -> bool {
+        self.is_unresponsive_for((node, Lane::Main).into())
     }
 
-    /// Whether the node is suspected for requests on this connection. A silent transaction coordinator may only wait for its
+    /// Whether the node is unresponsive for requests on this connection. A silent transaction coordinator may only wait for its
     /// replicas, so it does not hold up the batches for the same broker.
-    pub(crate) fn is_suspected_for(&self, node: NodeLane) -> bool {
+    pub(crate) fn is_unresponsive_for(&self, node: NodeLane) -> bool {
         let mut lanes =
             self.nodes.lanes(node.id).filter(|(other, _)| *other == node || other.lane != Lane::Transaction);
-        lanes.any(|(_, state)| state.suspected_since.is_some())
+        lanes.any(|(_, state)| state.unresponsive_since.is_some())
     }
 
-    /// Changes whenever a node becomes suspected or is no longer suspected.
-    pub(crate) fn suspicion_changes(&self) -> u64 {
-        self.suspicion_changes
+    /// Changes whenever a node becomes unresponsive or is no longer unresponsive.
+    pub(crate) fn responsiveness_changes(&self) -> u64 {
+        self.responsiveness_changes
     }
 
     /// The reason why the node is unavailable, with its address: the client cannot connect, or the node does not respond. `None` if the
@@ -437,11 +437,11 @@ impl NetworkClient {
         self.nodes.get(node.into())?.unavailability(now)
     }
 
-    /// Whether any node is suspected.
-    pub fn any_suspected(&self) -> bool {
+    /// Whether any node is unresponsive.
+    pub fn has_unresponsive_node(&self) -> bool {
         self.nodes
             .iter()
-            .any(|(node, state)| node.lane != Lane::Transaction && state.suspected_since.is_some())
+            .any(|(node, state)| node.lane != Lane::Transaction && state.unresponsive_since.is_some())
     }
 
     /// max.in.flight.requests.per.connection.
@@ -585,9 +585,9 @@ impl NetworkClient {
         }
     }
 
-    /// Whether a connection that has carried batches with acks=0 still expects a response. A suspected broker does not count.
+    /// Whether a connection that has carried batches with acks=0 still expects a response. An unresponsive broker does not count.
     pub(crate) fn may_lose_writes(&self) -> bool {
-        let responsive = self.nodes.iter().filter(|(_, state)| state.suspected_since.is_none());
+        let responsive = self.nodes.iter().filter(|(_, state)| state.unresponsive_since.is_none());
         responsive
             .filter_map(|(_, state)| state.channel.as_ref())
             .any(|channel| channel.in_flight.may_lose_writes())
@@ -598,7 +598,7 @@ impl NetworkClient {
         self.disconnect(node.into(), DisconnectCause::Dropped, reason, now);
     }
 
-    /// Closes the connection to a suspected node whose responses are no longer needed. The node stays suspected. A new connection then
+    /// Closes the connection to an unresponsive node whose responses are no longer needed. The node stays unresponsive. A new connection then
     /// checks whether it responds again. The old one could not, if the node's host has forgotten it.
     ///
     /// Returns when to call again, if it is too early (unhealthy_70).
@@ -607,7 +607,7 @@ impl NetworkClient {
         if now < abandon_at {
             return abandon_at;
         }
-        if self.is_suspected(node) {
+        if self.is_unresponsive(node) {
             let reason = "it does not respond, and its requests were sent to other brokers";
             self.disconnect(node.into(), DisconnectCause::Abandoned, reason, now);
         }

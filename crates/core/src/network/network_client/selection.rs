@@ -59,10 +59,10 @@ impl NetworkClient {
     ///
     /// 1. the connected and responsive node with the fewest requests in flight, stalled and distrusted ones last,
     /// 2. a node that has started to connect only recently,
-    /// 3. a node that can be connected, suspected ones last,
+    /// 3. a node that can be connected, unresponsive ones last,
     /// 4. any other node that is connecting.
     ///
-    /// `None` if every node waits for its backoff, is throttled, has too many requests in flight, or is suspected. The search starts at a
+    /// `None` if every node waits for its backoff, is throttled, has too many requests in flight, or is unresponsive. The search starts at a
     /// random node, to distribute the clients over the brokers.
     pub fn least_loaded_node(&mut self, now: Instant) -> Option<LeastLoaded> {
         self.least_loaded_but(now, |_| false)
@@ -81,7 +81,7 @@ impl NetworkClient {
                 _ => now,
             };
             let is_stalled = readiness == NodeReadiness::Ready
-                && (self.is_suspected(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
+                && (self.is_unresponsive(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
             let order = (rank, is_stalled, state.distrusted_until.max(now), state.in_flight(), place);
             Some((order, LeastLoaded { node, readiness, check_again_at }))
         };
@@ -179,10 +179,10 @@ impl NetworkClient {
         next_attempt_at: Instant,
         now: Instant,
     ) -> Option<(u8, NodeReadiness)> {
-        let suspected = state.suspected_since.is_some();
+        let unresponsive = state.unresponsive_since.is_some();
         match state.state {
             ConnectionState::Ready
-                if state.is_ready(now) && state.in_flight() < self.in_flight_limit && !suspected =>
+                if state.is_ready(now) && state.in_flight() < self.in_flight_limit && !unresponsive =>
             {
                 Some((u8::from(state.retiring), NodeReadiness::Ready))
             }
@@ -191,7 +191,7 @@ impl NetworkClient {
                 Some((rank, NodeReadiness::Connecting))
             }
             ConnectionState::Disconnected if state.may_connect(now) => {
-                Some((if suspected { 4 } else { 3 }, NodeReadiness::CanConnect))
+                Some((if unresponsive { 4 } else { 3 }, NodeReadiness::CanConnect))
             }
             _ => None,
         }

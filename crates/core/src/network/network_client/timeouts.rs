@@ -1,4 +1,4 @@
-//! Connections that are silent, idle or lost: timeouts, suspicion, and how requests in flight fail.
+//! Connections that are silent, idle or lost: timeouts, unresponsive brokers, and how requests in flight fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use crate::engine::Command;
 use crate::network::Response;
 use crate::network::channel::{InFlightRequest, InFlightRequests};
 use crate::network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection};
+use crate::network::responsiveness::FailedAttempt;
 use crate::network::size_controller::Failure;
-use crate::network::suspicion::FailedAttempt;
 use crate::time::Instant;
 
 impl NetworkClient {
@@ -22,7 +22,7 @@ impl NetworkClient {
             return;
         }
         for node in self.nodes.ids() {
-            self.suspect_if_silent(node, now);
+            self.check_silence(node, now);
             self.warn_if_unreachable(node, now);
             if self.nodes.get(node).is_some_and(|state| now >= state.lookup_at()) {
                 self.resolve(node);
@@ -61,9 +61,9 @@ impl NetworkClient {
         } else {
             Instant::FAR_FUTURE
         };
-        let suspect_at = self.suspicion_floor.and_then(|floor| state.suspect_at(floor));
+        let unresponsive_at = self.suspicion_floor.and_then(|floor| state.unresponsive_at(floor));
         let timeouts = [
-            suspect_at.unwrap_or(Instant::FAR_FUTURE),
+            unresponsive_at.unwrap_or(Instant::FAR_FUTURE),
             state.lookup_at(),
             state.setup_deadline,
             state.race.next_at(),
@@ -76,42 +76,42 @@ impl NetworkClient {
         timeouts.into_iter().min().unwrap_or(Instant::FAR_FUTURE)
     }
 
-    fn suspect_if_silent(&mut self, node: NodeLane, now: Instant) {
+    fn check_silence(&mut self, node: NodeLane, now: Instant) {
         let (Some(floor), Some(state)) = (self.suspicion_floor, self.nodes.get_mut(node)) else { return };
-        if state.suspect_at(floor).is_some_and(|at| now >= at) {
+        if state.unresponsive_at(floor).is_some_and(|at| now >= at) {
             let since = match state.state {
                 ConnectionState::Ready => state.oldest().map_or(now, |oldest| oldest.sent_at),
                 _ => state.connecting_since,
             };
-            self.suspect(node, now - since, now);
+            self.mark_unresponsive(node, now - since, now);
         }
     }
 
-    fn suspect(&mut self, node: NodeLane, silent: Duration, now: Instant) {
-        let was_suspected = self.is_suspected(node.id);
+    fn mark_unresponsive(&mut self, node: NodeLane, silent: Duration, now: Instant) {
+        let was_unresponsive = self.is_unresponsive(node.id);
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        state.suspected_since.get_or_insert(now);
-        if !was_suspected {
-            self.suspicion_changes += 1;
+        state.unresponsive_since.get_or_insert(now);
+        if !was_unresponsive {
+            self.responsiveness_changes += 1;
             let address = self.address(node);
             tracing::debug!(node = node.id, %address, ?silent, "the broker has not responded for longer than usual");
-            self.note_change(node, StateChange::Suspected { silent });
+            self.note_change(node, StateChange::Unresponsive { silent });
         }
     }
 
-    /// Ends the suspicion after a response on this connection, unless another connection to the node is still silent.
-    pub(super) fn clear_suspicion(&mut self, node: NodeLane, now: Instant) {
+    /// Handles a response on this connection. The node stays unresponsive while another connection to the node is silent.
+    pub(super) fn mark_responsive(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
-        if state.suspected_since.take().is_none() {
+        if state.unresponsive_since.take().is_none() {
             return;
         }
         // The broker was only slow. For a while, its next silence is no sign that it has moved.
         state.may_follow_name_at = now + self.request_timeout;
-        if !self.is_suspected(node.id) {
-            self.suspicion_changes += 1;
+        if !self.is_unresponsive(node.id) {
+            self.responsiveness_changes += 1;
             let address = self.address(node);
             tracing::debug!(node = node.id, %address, "the broker responds again");
-            self.note_change(node, StateChange::Cleared);
+            self.note_change(node, StateChange::RespondsAgain);
         }
     }
 
@@ -207,8 +207,8 @@ impl NetworkClient {
                 | DisconnectCause::AuthenticationFailed { .. }
         );
         let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.connecting_since));
-        if unwanted && state.suspected_since.take().is_some() {
-            self.suspicion_changes += 1;
+        if unwanted && state.unresponsive_since.take().is_some() {
+            self.responsiveness_changes += 1;
         }
         let has_worked =
             state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
@@ -247,7 +247,7 @@ impl NetworkClient {
         }
         self.changes.push_back(change);
         if let Some(since) = unanswered_since.filter(|_| !unwanted && self.suspicion_floor.is_some()) {
-            self.suspect(node, now - since, now);
+            self.mark_unresponsive(node, now - since, now);
         }
         if retiring {
             self.nodes.remove(node);

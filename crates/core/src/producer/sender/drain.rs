@@ -67,7 +67,7 @@ impl Sender {
     fn send_to(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) {
         let (network, now) = (&mut turn.client.network, turn.now);
         self.note_availability(node, network.can_send(node, now), now);
-        if network.is_suspected(node) {
+        if network.is_unresponsive(node) {
             return self.probe(node, network, now);
         }
         while self.is_ready(node, &turn.client.network, self.pressure(), now) {

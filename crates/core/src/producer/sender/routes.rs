@@ -271,13 +271,13 @@ pub(super) struct SuspectedMemory {
 impl Sender {
     /// Limits the memory of the partitions whose leader is suspected or missing, so that the others keep their rate (unhealthy_37).
     pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient) {
-        if !network.any_suspected()
+        if !network.has_unresponsive_node()
             && self.routes.leaderless.is_empty()
             && self.suspected_memory.partitions.is_empty()
         {
             return;
         }
-        let as_of = (self.routes.version, network.suspicion_changes());
+        let as_of = (self.routes.version, network.responsiveness_changes());
         if self.suspected_memory.as_of != as_of {
             self.suspected_memory = SuspectedMemory { partitions: self.find_suspected(network), as_of };
             self.accumulator.pool().set_suspected(&self.suspected_memory.partitions);
@@ -287,7 +287,7 @@ impl Sender {
     /// The partitions whose records cannot be sent, each with the reason.
     fn find_suspected(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
         let why = |partition: &PartitionState| match partition.leader {
-            Some(leader) if network.is_suspected(leader) => {
+            Some(leader) if network.is_unresponsive(leader) => {
                 Some(format!("broker {leader} ({}) does not answer", network.address(leader)))
             }
             Some(_) => None,
@@ -330,10 +330,10 @@ impl PartitionerLoad {
 impl Sender {
     /// Gives the partitioners the queue lengths in batches, and excludes nodes that are suspected or accept no requests (unhealthy_38).
     pub(super) fn update_load(&mut self, network: &NetworkClient, now: Instant) {
-        let suspects = network.any_suspected();
+        let suspects = network.has_unresponsive_node();
         let nothing_to_do = !suspects && (!self.load.is_adaptive || self.active.is_empty());
         // Update immediately after a new suspicion. A record that is placed on a suspected leader stays there.
-        let suspicions = network.suspicion_changes();
+        let suspicions = network.responsiveness_changes();
         let is_due = now >= self.load.next_at || self.load.as_of != suspicions;
         if !is_due || (nothing_to_do && self.load.topics.is_empty()) {
             return;
@@ -348,7 +348,7 @@ impl Sender {
             let Some(topic) = cluster.topic(name) else { continue };
             let usable = topic.available.iter().filter(|id| {
                 let leader = topic.partition(**id).and_then(|partition| partition.leader);
-                leader.is_none_or(|leader| !network.is_suspected(leader) && self.takes_batches(leader))
+                leader.is_none_or(|leader| !network.is_unresponsive(leader) && self.takes_batches(leader))
             });
             // Without partitioner.adaptive.partitioning.enable all usable partitions are equal.
             let length = |id| lengths.get(id).copied().filter(|_| self.load.is_adaptive).unwrap_or(0);

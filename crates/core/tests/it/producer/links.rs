@@ -489,7 +489,7 @@ fn unhealthy_60_moving_bytes_raise_no_suspicion() {
     let sent = queue(&mut test, 0..500, 1);
     for _ in 0..10 {
         test.harness.advance(ms(100));
-        assert!(!test.harness.engine.network().is_suspected(1));
+        assert!(!test.harness.engine.network().is_unresponsive(1));
     }
     assert_delivered(&mut test, sent, 1);
 }
@@ -506,7 +506,7 @@ fn unhealthy_61_throttle_time_is_no_silence() {
     });
     let sent = vec![test.send_now(0, "a"), test.send_now(0, "b")];
     test.harness.advance(secs(39));
-    assert!(!test.harness.engine.network().is_suspected(1));
+    assert!(!test.harness.engine.network().is_unresponsive(1));
     assert!(test.outcomes(sent).iter().all(Result::is_ok));
     assert_eq!(test.produced().len(), 2);
 }

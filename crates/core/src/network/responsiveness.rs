@@ -1,6 +1,6 @@
-//! When a broker's silence is suspicious, and how long and why a broker has been unreachable.
+//! When a silent broker counts as unresponsive, and how long and why a broker has been unreachable.
 //!
-//! The silence is suspicious after a multiple of the usual response time, but at least after a fixed minimum. The estimate is the one that
+//! A broker is unresponsive after a multiple of the usual response time, but at least after a fixed minimum. The estimate is the one that
 //! TCP uses for retransmissions (RFC 6298). Kafka's clients notice a silent broker only after request.timeout.ms.
 
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl ResponseTimes {
         *mean = (*mean * 7 + took) / 8;
     }
 
-    /// The silence after which the broker is suspected.
+    /// The silence after which the broker is unresponsive.
     pub(super) fn bound(&self, floor: Duration) -> Duration {
         self.estimate.map_or(floor, |Estimate { mean, deviation }| floor.max(mean + deviation * 4))
     }
