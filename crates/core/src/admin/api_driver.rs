@@ -219,7 +219,7 @@ impl AdminApiDriver {
         };
         // The request is repeated, so that broker may lag behind.
         if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0) {
-            client.network.distrust(source, now);
+            client.network.deprioritize(source, now);
         }
         let mut request = UnsentRequest::new(request, self.limits.deadline);
         request.hedge_after = request.may_repeat.then_some(CHECK_INTERVAL);

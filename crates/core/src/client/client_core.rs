@@ -121,7 +121,7 @@ impl ClientCore {
     pub fn retry(&mut self, completion: Completion, code: ErrorCode, now: Instant) {
         if let Some(submitted) = completion.submitted {
             if let (Target::Any, Some(node)) = (&submitted.target, completion.node) {
-                self.network.distrust(node.id, now);
+                self.network.deprioritize(node.id, now);
             }
             self.unsent.retry(*submitted, code, &mut self.metadata, &mut self.coordinators, now);
         }
@@ -164,7 +164,7 @@ impl ClientCore {
             self.coordinators.look_up_again(key);
         }
         // This also connects to another broker if necessary, and the backoff gives that connection time.
-        self.network.distrust(node.id, now);
+        self.network.deprioritize(node.id, now);
         submitted.held_response = Some((node, response));
         self.unsent.retry_later(
             *submitted,
@@ -200,7 +200,7 @@ impl ClientCore {
 
     /// After an authentication failure: fails the manager's submitted requests that no other broker can answer.
     pub(crate) fn fail_unauthenticated(&mut self, change: &NodeStateChange) {
-        let of_all = self.network.refusal_of_all_nodes(change);
+        let of_all = self.network.authentication_failure_of_all_nodes(change);
         let is_everywhere = of_all.is_some();
         let Some(failure) = of_all.or_else(|| change.authentication_failure()) else { return };
         let is_affected = |token: RequestToken, target: &Target| {
@@ -250,11 +250,11 @@ impl ClientCore {
     pub(super) fn poll(&mut self, now: Instant) {
         self.updater.poll(&mut self.metadata, &mut self.network, now);
         self.poll_unsent(now);
-        for node in self.coordinators.take_doubted_sources() {
-            self.network.distrust(node, now);
+        for node in self.coordinators.take_stale_sources() {
+            self.network.deprioritize(node, now);
         }
-        for node in self.coordinators.take_refusers() {
-            self.network.note_refusal(node, now);
+        for node in self.coordinators.take_former_coordinators() {
+            self.network.note_wrong_broker(node, now);
         }
         let wanted = self.coordinators.take_wanted();
         if wanted.is_empty() {
@@ -331,7 +331,7 @@ impl ClientCore {
     /// The next state change of a connection. The metadata has already handled it.
     pub(super) fn poll_node_change(&mut self) -> Option<NodeStateChange> {
         let change = self.network.poll_state_change()?;
-        if let Some(failure) = self.network.refusal_of_all_nodes(&change) {
+        if let Some(failure) = self.network.authentication_failure_of_all_nodes(&change) {
             self.metadata.fail_authentication(failure);
         } else if change.change == StateChange::Ready {
             self.metadata.clear_authentication_failure();

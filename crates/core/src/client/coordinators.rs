@@ -39,9 +39,9 @@ pub(super) struct Coordinators {
     lookups: BTreeMap<CoordinatorKey, Lookup>,
     any_wanted: bool,
     /// The brokers that have named a coordinator that does not work.
-    doubted_sources: BTreeSet<NodeId>,
+    stale_sources: BTreeSet<NodeId>,
     /// The brokers that have returned NOT_COORDINATOR.
-    refusers: BTreeSet<NodeId>,
+    former_coordinators: BTreeSet<NodeId>,
 }
 
 impl Coordinators {
@@ -59,7 +59,7 @@ impl Coordinators {
                 return Some(*node);
             }
             Some(Lookup::Found { node, source, .. }) if max_age(*node) <= UNRESPONSIVE_LOOKUP_INTERVAL => {
-                self.doubted_sources.extend(*source);
+                self.stale_sources.extend(*source);
             }
             Some(Lookup::Asked(_)) => return None,
             _ => {}
@@ -139,24 +139,24 @@ impl Coordinators {
     /// Removes a coordinator that does not work.
     pub(super) fn forget(&mut self, key: &CoordinatorKey) {
         if let Some(Lookup::Found { source, .. }) = self.lookups.get(key) {
-            self.doubted_sources.extend(*source);
+            self.stale_sources.extend(*source);
             self.lookups.remove(key);
         }
     }
 
     /// Removes a coordinator because of the error that it has returned.
     pub(super) fn note_error(&mut self, key: &CoordinatorKey, code: ErrorCode) {
-        self.refusers.extend(self.known(key).filter(|_| code == ErrorCode::NOT_COORDINATOR));
+        self.former_coordinators.extend(self.known(key).filter(|_| code == ErrorCode::NOT_COORDINATOR));
         self.forget(key);
     }
 
     /// Takes the brokers that have denied to be the coordinator.
-    pub(super) fn take_refusers(&mut self) -> BTreeSet<NodeId> {
-        std::mem::take(&mut self.refusers)
+    pub(super) fn take_former_coordinators(&mut self) -> BTreeSet<NodeId> {
+        std::mem::take(&mut self.former_coordinators)
     }
 
     /// Takes the brokers that the next lookups should avoid.
-    pub(super) fn take_doubted_sources(&mut self) -> BTreeSet<NodeId> {
-        std::mem::take(&mut self.doubted_sources)
+    pub(super) fn take_stale_sources(&mut self) -> BTreeSet<NodeId> {
+        std::mem::take(&mut self.stale_sources)
     }
 }

@@ -345,7 +345,7 @@ fn handle_partition(
     let (node, id, position) = (shared.node, known.id, known.position);
     let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
     if data.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-        turn.client.network.note_refusal(node, turn.now);
+        turn.client.network.note_wrong_broker(node, turn.now);
     }
     // A follower may not have the newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {

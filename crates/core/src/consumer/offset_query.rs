@@ -206,7 +206,7 @@ impl OffsetQuery {
                     } else if code.is_invalid_metadata() {
                         client.metadata.request_update(RefreshReason::Stale(code));
                         if let (ErrorCode::NOT_LEADER_OR_FOLLOWER, Some(node)) = (code, completion.node) {
-                            client.network.note_refusal(node.id, now);
+                            client.network.note_wrong_broker(node.id, now);
                         }
                     }
                     Error::from_code(code)

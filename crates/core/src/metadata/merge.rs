@@ -6,7 +6,7 @@ use std::sync::Arc;
 use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::doubt::{Doubts, ResponseSource};
+use super::stale_metadata_guard::{ResponseSource, UnconfirmedChanges};
 use super::{RefreshReason, WantedTopics};
 use crate::cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo};
 use crate::network::NodeId;
@@ -42,7 +42,7 @@ pub(super) struct Merged {
 
 impl Merged {
     /// Whether a part of the response was ignored, because it contradicts the view.
-    pub(super) fn has_doubts(&self) -> bool {
+    pub(super) fn has_unconfirmed_changes(&self) -> bool {
         self.ask_again.iter().any(|(topic, reason)| match reason {
             RefreshReason::OlderEpoch | RefreshReason::OtherTopicId => true,
             RefreshReason::ResponseError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
@@ -81,7 +81,7 @@ fn may_have_shrunk(known: &TopicInfo, response: &MetadataResponseTopic) -> bool 
 pub(super) struct Merge<'a> {
     /// The topics that the client uses. `None` for all topics of the cluster.
     pub(super) wanted: Option<&'a WantedTopics>,
-    pub(super) doubts: &'a mut Doubts,
+    pub(super) unconfirmed: &'a mut UnconfirmedChanges,
     pub(super) old: &'a Cluster,
     pub(super) old_errors: &'a BTreeMap<Arc<str>, ErrorCode>,
     pub(super) source: ResponseSource,
@@ -119,7 +119,7 @@ impl Merge<'_> {
             let Merged { cluster, change, .. } = &mut merged;
             change.topics.extend(drop_unknown_leaders(cluster));
         }
-        self.doubts.former_ids.end_response();
+        self.unconfirmed.former_ids.end_response();
         merged
     }
 
@@ -172,10 +172,10 @@ impl Merge<'_> {
         };
         merged.retain_topics(keeps);
         merged.topic_errors.retain(|topic, _| keeps(topic));
-        self.doubts.older_epochs.retain(|(topic, _), _| keeps(topic));
-        self.doubts.unknown_topics.retain(|topic, _| keeps(topic));
-        self.doubts.fewer_partitions.retain(|topic, _| keeps(topic));
-        self.doubts.former_ids.retain_topics(keeps);
+        self.unconfirmed.older_epochs.retain(|(topic, _), _| keeps(topic));
+        self.unconfirmed.unknown_topics.retain(|topic, _| keeps(topic));
+        self.unconfirmed.fewer_partitions.retain(|topic, _| keeps(topic));
+        self.unconfirmed.former_ids.retain_topics(keeps);
         merged.progress |= merged.cluster.topic_count() != before;
     }
 
@@ -185,16 +185,16 @@ impl Merge<'_> {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => merged.remove_topic(name, Removal::Unauthorized),
             ErrorCode::INVALID_TOPIC_EXCEPTION => merged.remove_topic(name, Removal::Invalid),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if merged.cluster.topic(name).is_some() => {
-                let doubt = self.doubts.unknown_topics.entry(Arc::clone(name)).or_default();
-                if doubt.confirm(self.source, UNKNOWN_TOPIC_RESPONSES_MAX) {
-                    self.doubts.unknown_topics.remove(name);
+                let confirmation = self.unconfirmed.unknown_topics.entry(Arc::clone(name)).or_default();
+                if confirmation.confirm(self.source, UNKNOWN_TOPIC_RESPONSES_MAX) {
+                    self.unconfirmed.unknown_topics.remove(name);
                     merged.remove_topic(name, Removal::Gone);
                 }
             }
             _ => {}
         }
         if let Some(removed) = self.old.topic(name).filter(|_| merged.cluster.topic(name).is_none()) {
-            self.doubts.former_ids.add(removed);
+            self.unconfirmed.former_ids.add(removed);
         }
         if code.is_retriable() {
             merged.ask_again.push((Arc::clone(name), RefreshReason::ResponseError(code)));
@@ -209,9 +209,9 @@ impl Merge<'_> {
         merged: &mut Merged,
     ) {
         merged.progress |= merged.topic_errors.remove(&name).is_some();
-        self.doubts.unknown_topics.remove(&name);
+        self.unconfirmed.unknown_topics.remove(&name);
         let cached = self.old.topic(&name);
-        if self.doubts.former_ids.doubt_id(
+        if self.unconfirmed.former_ids.awaits_confirmation(
             &name,
             cached.map(|known| known.id),
             response.topic_id,
@@ -221,7 +221,7 @@ impl Merge<'_> {
         }
         let has_shrunk = cached.is_some_and(|known| may_have_shrunk(known, response));
         if !has_shrunk {
-            self.doubts.fewer_partitions.remove(&name);
+            self.unconfirmed.fewer_partitions.remove(&name);
         } else if !self.confirm_fewer_partitions(&name) {
             return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
@@ -234,7 +234,7 @@ impl Merge<'_> {
         let recreated = cached.is_some_and(|old| !old.id.is_zero() && old.id != response.topic_id)
             && !response.topic_id.is_zero();
         if let Some(replaced) = cached.filter(|_| recreated) {
-            self.doubts.former_ids.add(replaced);
+            self.unconfirmed.former_ids.add(replaced);
         }
         let base = cached.filter(|_| !recreated && !has_shrunk);
         let mut partitions = base.map_or_else(Vec::new, |topic| topic.partitions.clone());
@@ -265,10 +265,10 @@ impl Merge<'_> {
 
     /// Counts a response with fewer partitions. Returns whether to believe it.
     fn confirm_fewer_partitions(&mut self, name: &Arc<str>) -> bool {
-        let doubt = self.doubts.fewer_partitions.entry(Arc::clone(name)).or_default();
-        let is_confirmed = doubt.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX);
+        let confirmation = self.unconfirmed.fewer_partitions.entry(Arc::clone(name)).or_default();
+        let is_confirmed = confirmation.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX);
         if is_confirmed {
-            self.doubts.fewer_partitions.remove(name);
+            self.unconfirmed.fewer_partitions.remove(name);
         }
         is_confirmed
     }
@@ -286,7 +286,7 @@ impl Merge<'_> {
                     && !response.error_code.is_invalid_metadata()
             })
         };
-        self.doubts.older_epochs.is_empty()
+        self.unconfirmed.older_epochs.is_empty()
             && (response.topic_id.is_zero() || response.topic_id == known.id)
             && response.is_internal == known.is_internal
             && self.clock(&known.name).is_none_or(|clock| known.is_used_at(clock))
@@ -341,11 +341,11 @@ impl Merge<'_> {
     ) -> Option<RefreshReason> {
         let epoch = self.epoch(response);
         let older = matches!((epoch, known.leader_epoch), (Some(new), Some(old)) if new < old);
-        if older && self.doubt_epoch(known) {
+        if older && self.awaits_epoch_confirmation(known) {
             return Some(RefreshReason::OlderEpoch);
         }
-        if !self.doubts.older_epochs.is_empty() {
-            self.doubts.older_epochs.remove(&(Arc::clone(&known.topic), known.partition));
+        if !self.unconfirmed.older_epochs.is_empty() {
+            self.unconfirmed.older_epochs.remove(&(Arc::clone(&known.topic), known.partition));
         }
         // A leader that is not among the brokers of the response cannot be used.
         known.leader = Some(response.leader_id).filter(|id| cluster.node(*id).is_some());
@@ -364,9 +364,10 @@ impl Merge<'_> {
     }
 
     /// Counts a response with an older leader epoch. Returns whether to ignore it.
-    fn doubt_epoch(&mut self, known: &PartitionInfo) -> bool {
-        let doubt = self.doubts.older_epochs.entry((Arc::clone(&known.topic), known.partition)).or_default();
-        !doubt.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX)
+    fn awaits_epoch_confirmation(&mut self, known: &PartitionInfo) -> bool {
+        let confirmation =
+            self.unconfirmed.older_epochs.entry((Arc::clone(&known.topic), known.partition)).or_default();
+        !confirmation.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX)
     }
 }
 

@@ -3,12 +3,12 @@
 //! [`Metadata`] belongs to the driver, [`MetadataHandle`] is for callers, and [`MetadataUpdater`] sends the requests (Kafka: `Metadata`,
 //! `ProducerMetadata`, `NetworkClient.DefaultMetadataUpdater`).
 
-mod doubt;
 mod merge;
 mod new_topic_ids;
 mod rebootstrap;
 mod refresh;
 mod refresh_schedule;
+mod stale_metadata_guard;
 #[cfg(test)]
 mod tests;
 mod updater;
@@ -29,11 +29,11 @@ pub use updater::MetadataUpdater;
 pub use view::{MetadataHandle, MetadataView};
 pub use wait::{AuthenticationWatch, MetadataError, MetadataWait};
 
-use self::doubt::{ResponseSource, ResponseTrust};
 use self::merge::Merge;
 use self::new_topic_ids::NewTopicIds;
 use self::rebootstrap::BootstrapList;
 use self::refresh_schedule::RefreshSchedule;
+use self::stale_metadata_guard::{ResponseSource, StaleMetadataGuard};
 use self::view::{AuthenticationFailures, Shared};
 use self::wanted_topics::WantedTopics;
 use crate::authentication::AuthenticationFailure;
@@ -92,7 +92,7 @@ pub struct Metadata {
     /// The schedule of refreshes.
     refresh: RefreshSchedule,
     /// Which brokers and responses to believe.
-    trust: ResponseTrust,
+    guard: StaleMetadataGuard,
     /// The addresses for a rebootstrap.
     bootstrap: BootstrapList,
     new_ids: NewTopicIds,
@@ -124,7 +124,7 @@ impl Metadata {
             allow_auto_create: config.allow_auto_create_topics.unwrap_or(true),
             max_idle: config.metadata_max_idle.max(MAX_IDLE_MIN),
             refresh: RefreshSchedule::new(config, seed, now),
-            trust: ResponseTrust::default(),
+            guard: StaleMetadataGuard::default(),
             bootstrap,
             new_ids: NewTopicIds::default(),
             next_log_at: now,
@@ -167,7 +167,7 @@ impl Metadata {
 
     /// Whether a broker has reported another id for a topic, which the view does not have yet.
     pub(crate) fn may_be_recreated(&self, topic: &str) -> bool {
-        self.trust.doubts.former_ids.is_in_doubt(topic)
+        self.guard.unconfirmed.former_ids.has_unconfirmed_id(topic)
     }
 
     /// Whether two responses in a row have had the id that the view has for this topic, from two brokers if possible (metadata_64).
@@ -199,7 +199,7 @@ impl Metadata {
             | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         ) = reason
         {
-            self.trust.doubts.former_ids.note_refusal();
+            self.guard.unconfirmed.former_ids.note_unknown_topic_error();
         }
         self.refresh.demand(reason);
         self.view.version
@@ -374,7 +374,7 @@ impl Metadata {
         let brokers = known_brokers.max(response.brokers.len());
         let merge = Merge {
             wanted: Some(&self.wanted).filter(|_| self.topics == MetadataTopics::Wanted),
-            doubts: &mut self.trust.doubts,
+            unconfirmed: &mut self.guard.unconfirmed,
             old: &self.view.cluster,
             old_errors: &self.view.topic_errors,
             source: ResponseSource { node: planned.node, brokers, at: now },
@@ -383,7 +383,7 @@ impl Metadata {
         };
         let source = merge.source;
         let merged = merge.run(response);
-        let has_doubts = merged.has_doubts();
+        let has_unconfirmed_changes = merged.has_unconfirmed_changes();
         self.wanted.plan_creations(planned.topics.as_deref().unwrap_or_default(), |topic| {
             !planned.request.allow_auto_topic_creation
                 && merged.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
@@ -403,8 +403,9 @@ impl Metadata {
         let lacks_topic = merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
         self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
         let expects_change = planned.expects_change || !merged.ask_again.is_empty();
-        if brokers > 1 && (has_doubts || (expects_change && self.refresh.is_without_progress())) {
-            self.trust.distrusted = planned.node;
+        if brokers > 1 && (has_unconfirmed_changes || (expects_change && self.refresh.is_without_progress()))
+        {
+            self.guard.stale_source = planned.node;
         }
         self.publish();
         self.report(planned, None, now);
@@ -413,28 +414,28 @@ impl Metadata {
 
     /// Stores which node has sent the last response.
     pub(crate) fn record_response_from(&mut self, node: NodeId) {
-        self.trust.note_response(node, &self.view.cluster, self.view.version);
+        self.guard.note_response(node, &self.view.cluster, self.view.version);
     }
 
     /// The node whose response has shown the client its cluster.
     pub(crate) fn first_source(&self) -> Option<NodeId> {
-        self.trust.first_source
+        self.guard.first_source
     }
 
     /// Whether a broker other than `node` has responded since this version.
     pub(crate) fn has_response_from_another(&self, node: NodeId, version: u64) -> bool {
-        self.trust.has_heard_another(node, version)
+        self.guard.has_heard_another(node, version)
     }
 
     /// Marks a node whose information about its own role may be wrong, and requests a refresh from another node.
-    pub(crate) fn distrust(&mut self, node: NodeId, reason: RefreshReason) {
-        self.trust.distrusted = Some(node);
+    pub(crate) fn ask_another_broker(&mut self, node: NodeId, reason: RefreshReason) {
+        self.guard.stale_source = Some(node);
         self.request_update(reason);
     }
 
     /// Takes the node that should not be asked next, if there is one.
-    fn take_distrusted(&mut self) -> Option<NodeId> {
-        self.trust.distrusted.take()
+    fn take_stale_source(&mut self) -> Option<NodeId> {
+        self.guard.stale_source.take()
     }
 
     fn record_success(&mut self, planned: &PlannedRequest, now: Instant) {

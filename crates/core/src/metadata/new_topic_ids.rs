@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milena_protocol::messages::MetadataResponse;
 
-use super::doubt::{Doubt, ResponseSource};
+use super::stale_metadata_guard::{Confirmation, ResponseSource};
 use crate::cluster::Cluster;
 
 /// The response that has brought an id into the view, and one more.
@@ -14,7 +14,7 @@ const RESPONSES_MIN: u32 = 2;
 /// The view accepts an id from a single response if it has no other id for the topic, or if there is only one broker. That is enough to
 /// send records, because a wrong guess only costs a retry. It is not enough to fail records for a partition that the topic seems to lack.
 #[derive(Debug, Default)]
-pub(super) struct NewTopicIds(BTreeMap<Arc<str>, Doubt>);
+pub(super) struct NewTopicIds(BTreeMap<Arc<str>, Confirmation>);
 
 impl NewTopicIds {
     /// Counts a response, which has changed the view from `old` to `new`.
@@ -28,11 +28,11 @@ impl NewTopicIds {
         for reported in &response.topics {
             let Some(topic) = reported.name.as_deref().and_then(|name| new.topic(name)) else { continue };
             if old.topic(&topic.name).is_none_or(|old| old.id != topic.id) {
-                self.0.insert(Arc::clone(&topic.name), Doubt::default());
+                self.0.insert(Arc::clone(&topic.name), Confirmation::default());
             }
             let Some(responses) = self.0.get_mut(&topic.name) else { continue };
             if !reported.error_code.is_ok() || reported.topic_id != topic.id {
-                *responses = Doubt::default();
+                *responses = Confirmation::default();
             } else if responses.confirm(source, RESPONSES_MIN) {
                 self.0.remove(&topic.name);
             }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::doubt::Doubts;
 use super::merge::drop_unknown_leaders;
+use super::stale_metadata_guard::UnconfirmedChanges;
 use super::{Metadata, MetadataChange};
 use crate::cluster::{Cluster, Node};
 use crate::config::ClientConfig;
@@ -138,7 +138,7 @@ impl Metadata {
         tracing::warn!(
             "cluster `{former}` was replaced by cluster `{id}`: the client continues with the new cluster"
         );
-        self.trust.doubts = Doubts::default();
+        self.guard.unconfirmed = UnconfirmedChanges::default();
         self.bootstrap.other_cluster = None;
         self.view.last_failure = None;
         self.restart_with(self.bootstrap.cluster().with_learned(Some(id.into()), []), now);

@@ -5,7 +5,7 @@ use milena_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 
-use super::doubt::Doubt;
+use super::stale_metadata_guard::Confirmation;
 use super::*;
 
 type Change = fn(&mut MetadataResponse);
@@ -126,7 +126,7 @@ fn error_is_progress_when_it_begins_and_ends() {
 }
 
 #[test]
-fn metadata_64_broker_with_a_doubtful_response_is_distrusted() {
+fn metadata_64_broker_with_a_contradicting_response_is_asked_last() {
     let (requested, stale) =
         (RefreshReason::Requested, RefreshReason::Stale(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     let cases: [(Change, _, _, _); 8] = [
@@ -139,16 +139,16 @@ fn metadata_64_broker_with_a_doubtful_response_is_distrusted() {
         (|_| {}, stale, false, true),
         (|_| {}, stale, true, false),
     ];
-    for (case, (change, reason, is_progress, is_distrusted)) in cases.into_iter().enumerate() {
+    for (case, (change, reason, is_progress, is_stale)) in cases.into_iter().enumerate() {
         let (mut metadata, mut response) = (Metadata::known(), changed(change));
         response.brokers[2].port += i32::from(is_progress);
         metadata.receive(2, reason, &response);
-        assert_eq!(metadata.take_distrusted(), is_distrusted.then_some(2), "case {case}");
+        assert_eq!(metadata.take_stale_source(), is_stale.then_some(2), "case {case}");
     }
 }
 
 #[test]
-fn metadata_64_doubt_ends_with_a_second_broker_or_a_timeout() {
+fn metadata_64_change_is_confirmed_by_a_second_broker_or_a_timeout() {
     for (nodes, brokers, seconds, is_confirmed) in [
         (&[1][..], 1, 5, false),
         (&[1, 1], 1, 0, true),
@@ -160,9 +160,9 @@ fn metadata_64_doubt_ends_with_a_second_broker_or_a_timeout() {
         (&[-1, 1], 3, 0, false),
         (&[1, -1], 3, 0, false),
     ] {
-        let (mut doubt, mut at, mut last) = (Doubt::default(), Instant::ORIGIN, false);
+        let (mut confirmation, mut at, mut last) = (Confirmation::default(), Instant::ORIGIN, false);
         for node in nodes {
-            last = doubt.confirm(ResponseSource { node: Some(*node), brokers, at }, 2);
+            last = confirmation.confirm(ResponseSource { node: Some(*node), brokers, at }, 2);
             at += Duration::from_secs(seconds);
         }
         assert_eq!(last, is_confirmed, "{nodes:?} of {brokers} brokers, {seconds} s apart");
@@ -181,7 +181,7 @@ fn only_a_later_response_of_another_broker_confirms_one() {
 }
 
 #[test]
-fn metadata_05_only_a_recent_refusal_shortens_the_doubt() {
+fn metadata_05_only_a_recent_unknown_topic_error_shortens_the_confirmation() {
     let (requested, refused) = (RefreshReason::Requested, RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
     for (before, first, needed) in [(requested, refused, 2), (refused, requested, 5)] {
         let mut metadata = Metadata::known();

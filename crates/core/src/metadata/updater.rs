@@ -88,8 +88,8 @@ impl MetadataUpdater {
         metadata.publish_changes();
         metadata.check_bootstrap_addresses(network, now);
         self.update_nodes(metadata, network, now);
-        if let Some(node) = metadata.take_distrusted() {
-            network.distrust(node, now);
+        if let Some(node) = metadata.take_stale_source() {
+            network.deprioritize(node, now);
         }
         self.polled_at = now;
         self.blocked = false;

@@ -22,7 +22,7 @@ pub(super) struct Channel {
     /// From this time on the connection takes no requests until it has logged in again.
     pub(super) renew_at: Instant,
     /// Whether it may lead to another broker. Then it takes no more requests, and is closed after their responses.
-    pub(super) is_doubted: bool,
+    pub(super) may_be_misrouted: bool,
     /// When the first bytes of the next response have arrived.
     pub(super) receiving_since: Option<Instant>,
 }
@@ -34,16 +34,17 @@ impl Channel {
             handshake,
             in_flight: InFlightRequests::default(),
             renew_at: Instant::FAR_FUTURE,
-            is_doubted: false,
+            may_be_misrouted: false,
             receiving_since: None,
         }
     }
 
     /// Marks the connection for its replacement, unless the broker has confirmed its id. With acks=0 it stays (unhealthy_62).
-    pub(super) fn doubt(&mut self, is_id_checked: bool) {
+    pub(super) fn mark_as_misrouted(&mut self, is_id_checked: bool) {
         let is_confirmed =
             is_id_checked && self.handshake.versions().asked_in() >= FIRST_VERSION_WITH_NODE_ID;
-        self.is_doubted = self.handshake.is_done() && !is_confirmed && !self.in_flight.has_unconfirmed_writes;
+        self.may_be_misrouted =
+            self.handshake.is_done() && !is_confirmed && !self.in_flight.has_unconfirmed_writes;
     }
 
     /// Adds a request to those in flight. Returns the command that writes it to the socket.

@@ -12,7 +12,7 @@ use rand::rngs::SmallRng;
 use super::channel::{Channel, InFlightRequest};
 use super::connect_race::{ADDRESSES_MAX, ConnectRace, OtherClusters};
 use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
-use super::refusals::Refusals;
+use super::misrouting_detector::MisroutingDetector;
 use super::responsiveness::{FailedAttempt, Outage, ResponseTimes, elapsed};
 use super::{ConnectionId, Lane, NodeId, NodeLane, SizeController};
 use crate::authentication::AuthenticationFailure;
@@ -90,9 +90,9 @@ pub(super) struct NodeConnection {
     /// Whether this is a coordinator that the metadata does not list.
     pub(super) is_unlisted: bool,
     /// Until this time, requests for any broker prefer the other nodes.
-    pub(super) distrusted_until: Instant,
+    pub(super) deprioritized_until: Instant,
     /// Counted in the main lane, for all lanes.
-    pub(super) refusals: Refusals,
+    pub(super) misrouting: MisroutingDetector,
     pub(super) state: ConnectionState,
     /// When the host's name may be looked up again while the host is silent. `None` while a DNS lookup has no response yet.
     pub(super) next_lookup_at: Option<Instant>,
@@ -147,8 +147,8 @@ impl NodeConnection {
             identity: None,
             other_clusters: OtherClusters::default(),
             is_unlisted: false,
-            distrusted_until: Instant::ORIGIN,
-            refusals: Refusals::default(),
+            deprioritized_until: Instant::ORIGIN,
+            misrouting: MisroutingDetector::default(),
             state: ConnectionState::Disconnected,
             next_lookup_at: Some(Instant::ORIGIN),
             may_follow_name_at: Instant::ORIGIN,
@@ -193,7 +193,10 @@ impl NodeConnection {
     pub(super) fn is_ready(&self, now: Instant) -> bool {
         self.state == ConnectionState::Ready
             && now >= self.throttled_until
-            && self.channel.as_ref().is_some_and(|channel| now < channel.renew_at && !channel.is_doubted)
+            && self
+                .channel
+                .as_ref()
+                .is_some_and(|channel| now < channel.renew_at && !channel.may_be_misrouted)
     }
 
     /// When to log in again. The requests in flight must end first.
@@ -205,7 +208,8 @@ impl NodeConnection {
 
     /// When to close a connection that may lead to another broker. The requests in flight must end first.
     pub(super) fn replace_at(&self) -> Instant {
-        let is_due = self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| channel.is_doubted);
+        let is_due =
+            self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| channel.may_be_misrouted);
         if is_due { self.last_used } else { Instant::FAR_FUTURE }
     }
 
@@ -222,9 +226,11 @@ impl NodeConnection {
     }
 
     /// The error of a recent attempt that has failed in the authentication, unless the next attempt has started.
-    pub(super) fn refusal(&self) -> Option<AuthenticationFailure> {
+    pub(super) fn authentication_failure(&self) -> Option<AuthenticationFailure> {
         match (&self.outage.recent_failure, self.state) {
-            (Some(FailedAttempt::Refused(failure)), ConnectionState::Disconnected) => Some(failure.clone()),
+            (Some(FailedAttempt::AuthenticationFailed(failure)), ConnectionState::Disconnected) => {
+                Some(failure.clone())
+            }
             _ => None,
         }
     }

@@ -63,7 +63,7 @@ pub(super) struct Outage {
 
 #[derive(Debug)]
 pub(super) enum FailedAttempt {
-    Refused(AuthenticationFailure),
+    AuthenticationFailed(AuthenticationFailure),
     Unreachable,
 }
 

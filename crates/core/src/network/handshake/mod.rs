@@ -84,7 +84,7 @@ pub(super) enum HandshakeError {
     #[error("cannot encode the request: {0}")]
     Encode(#[from] EncodeError),
     #[error("the broker has rejected ApiVersions: {}: {}", .0, .0.message())]
-    Refused(ErrorCode),
+    AuthenticationFailed(ErrorCode),
     #[error("{reason}")]
     Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool, is_wrong_protocol: bool },
     #[error("the driver has reported a SASL step outside of a login")]
@@ -276,7 +276,7 @@ impl HandshakeStep for NegotiateVersions {
             (ErrorCode::REBOOTSTRAP_REQUIRED, Some(expected)) => {
                 Err(HandshakeError::Misrouted { expected: expected.clone(), found: None })
             }
-            (code, _) => Err(HandshakeError::Refused(code)),
+            (code, _) => Err(HandshakeError::AuthenticationFailed(code)),
         }
     }
 }

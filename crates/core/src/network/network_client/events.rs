@@ -408,12 +408,15 @@ impl NetworkClient {
     }
 
     /// Returns the error for all callers, if after `change` all nodes have failed, at least one of them in the authentication.
-    pub(crate) fn refusal_of_all_nodes(&self, change: &NodeStateChange) -> Option<AuthenticationFailure> {
+    pub(crate) fn authentication_failure_of_all_nodes(
+        &self,
+        change: &NodeStateChange,
+    ) -> Option<AuthenticationFailure> {
         if !matches!(change.change, StateChange::Disconnected { .. }) || self.is_logged_in() {
             return None;
         }
         let has_failed = |id| self.nodes.lanes(id).any(|(_, state)| state.has_failed_to_connect());
-        let earlier = || self.nodes.iter().find_map(|(_, state)| state.refusal());
+        let earlier = || self.nodes.iter().find_map(|(_, state)| state.authentication_failure());
         let failure = change.authentication_failure().or_else(earlier)?;
         self.nodes.mains().all(|(id, state)| state.retiring || has_failed(id)).then_some(failure)
     }

@@ -23,11 +23,11 @@ const CONNECT_STAGGER_MAX: Duration = Duration::from_millis(250);
 /// A host that has not responded to the last attempt, nor to the current one for this time, is probably gone.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
 
-/// How long requests for any broker avoid a distrusted one.
-const DISTRUST_INTERVAL: Duration = Duration::from_secs(60);
+/// How long requests for any broker avoid a deprioritized one.
+const DEPRIORITIZED_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Above this number of distrusted brokers, the client connects to no further one: their responses are then probably right.
-const DISTRUSTED_MAX: usize = 3;
+/// Above this number of deprioritized brokers, the client connects to no further one: their responses are then probably right.
+const DEPRIORITIZED_MAX: usize = 3;
 
 /// A connection whose oldest request has waited this long is used last. A leader with a dead follower holds up all its responses.
 const STALLED_AFTER: Duration = Duration::from_millis(250);
@@ -57,7 +57,7 @@ pub enum NodeReadiness {
 impl NetworkClient {
     /// Selects the node for a request that any broker can answer (connections_21). In this order:
     ///
-    /// 1. the connected and responsive node with the fewest requests in flight, stalled and distrusted ones last,
+    /// 1. the connected and responsive node with the fewest requests in flight, stalled and deprioritized ones last,
     /// 2. a node that has started to connect only recently,
     /// 3. a node that can be connected, unresponsive ones last,
     /// 4. any other node that is connecting.
@@ -82,7 +82,7 @@ impl NetworkClient {
             };
             let is_stalled = readiness == NodeReadiness::Ready
                 && (self.is_unresponsive(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
-            let order = (rank, is_stalled, state.distrusted_until.max(now), state.in_flight(), place);
+            let order = (rank, is_stalled, state.deprioritized_until.max(now), state.in_flight(), place);
             Some((order, LeastLoaded { node, readiness, check_again_at }))
         };
         let rotated = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
@@ -95,26 +95,26 @@ impl NetworkClient {
         Some(found)
     }
 
-    /// Lets requests for any broker prefer other nodes, because this node's response has not helped (metadata_63). Distrusted nodes
+    /// Lets requests for any broker prefer other nodes, because this node's response has not helped (metadata_63). Deprioritized nodes
     /// take turns.
     ///
     /// Connects to another node if necessary. No request waits for that connection, because that node may be dead.
-    pub(crate) fn distrust(&mut self, node: NodeId, now: Instant) {
+    pub(crate) fn deprioritize(&mut self, node: NodeId, now: Instant) {
         let Some(state) = self.nodes.get_mut(node.into()) else { return };
-        state.distrusted_until = now + DISTRUST_INTERVAL;
+        state.deprioritized_until = now + DEPRIORITIZED_INTERVAL;
         let connected = self.nodes.mains().filter(|(_, state)| state.state == ConnectionState::Ready);
-        let distrusted: Vec<NodeId> =
-            connected.filter(|(_, state)| now < state.distrusted_until).map(|(node, _)| node).collect();
-        if distrusted.len() <= DISTRUSTED_MAX
-            && let Some(other) = self.least_loaded_but(now, |node| distrusted.contains(&node))
+        let deprioritized: Vec<NodeId> =
+            connected.filter(|(_, state)| now < state.deprioritized_until).map(|(node, _)| node).collect();
+        if deprioritized.len() <= DEPRIORITIZED_MAX
+            && let Some(other) = self.least_loaded_but(now, |node| deprioritized.contains(&node))
         {
             self.ready(other.node, now);
         }
     }
 
     /// Notes that a broker has denied to be the leader or the coordinator. If that goes on, the client connects again (metadata_69).
-    pub(crate) fn note_refusal(&mut self, node: NodeId, now: Instant) {
-        if !self.nodes.get_mut(node.into()).is_some_and(|state| state.refusals.note(now)) {
+    pub(crate) fn note_wrong_broker(&mut self, node: NodeId, now: Instant) {
+        if !self.nodes.get_mut(node.into()).is_some_and(|state| state.misrouting.note(now)) {
             return;
         }
         // The end of a share session would release its records.
@@ -122,7 +122,7 @@ impl NetworkClient {
             self.nodes.lanes(node).map(|(node, _)| node).filter(|node| node.lane != Lane::Share).collect();
         for lane in lanes {
             if let Some(NodeConnection { channel: Some(channel), identity, .. }) = self.nodes.get_mut(lane) {
-                channel.doubt(identity.is_some());
+                channel.mark_as_misrouted(identity.is_some());
             }
         }
     }

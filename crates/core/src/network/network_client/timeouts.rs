@@ -238,7 +238,9 @@ impl NetworkClient {
         if let (Some(failure), Some(state)) = (change.failure(), self.nodes.get_mut(node)) {
             state.outage.note_failure(&failure);
             state.outage.recent_failure = Some(
-                change.authentication_failure().map_or(FailedAttempt::Unreachable, FailedAttempt::Refused),
+                change
+                    .authentication_failure()
+                    .map_or(FailedAttempt::Unreachable, FailedAttempt::AuthenticationFailed),
             );
             self.warn_of_outage(node, now);
         }

@@ -308,7 +308,7 @@ impl RequestManager<ProducerState> for Sender {
     }
 
     fn handle_node(&mut self, change: &NodeStateChange, turn: &mut ProducerTurn<'_>) {
-        if let Some(failure) = turn.client.network.refusal_of_all_nodes(change) {
+        if let Some(failure) = turn.client.network.authentication_failure_of_all_nodes(change) {
             self.fail_unauthenticated(&failure, turn);
         }
         // The requests of this connection fail next. Kafka's producer would still wait for them, so they do not use up `retries`.

@@ -203,7 +203,8 @@ impl Sender {
             Action::ConfirmLeader => {
                 let metadata = &mut turn.client.metadata;
                 partition.sequence.begin_leader_check(node, metadata, now);
-                metadata.distrust(node, RefreshReason::Stale(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+                metadata
+                    .ask_another_broker(node, RefreshReason::Stale(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
             }
             Action::Split => {
                 count_split(turn);
@@ -229,7 +230,7 @@ impl Sender {
                 let code = response.error_code;
                 demand_refresh(code, &mut turn.client.metadata);
                 if code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-                    turn.client.network.note_refusal(*node, turn.now);
+                    turn.client.network.note_wrong_broker(*node, turn.now);
                 }
                 format!("{code}: {}", response.error_message.as_deref().unwrap_or(code.message())).into()
             }

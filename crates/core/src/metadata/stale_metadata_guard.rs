@@ -1,4 +1,8 @@
-//! Which responses may be outdated. The client counts those that contradict the view, until it believes them (metadata_64).
+//! [`StaleMetadataGuard`]: keeps the response of a broker that lags behind from undoing what the client knows (metadata_64).
+//!
+//! A response can contradict the view, for example with an older leader epoch or without a known topic. Either that broker's metadata is
+//! stale, or the cluster has really changed. So the client applies such a change only when further responses confirm it, if possible from
+//! another broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,18 +16,18 @@ use crate::time::Instant;
 
 /// Remembers which brokers have answered, to recognize outdated metadata.
 #[derive(Debug, Default)]
-pub(super) struct ResponseTrust {
+pub(super) struct StaleMetadataGuard {
     /// Changes that are not applied yet, because the response may be outdated.
-    pub(super) doubts: Doubts,
+    pub(super) unconfirmed: UnconfirmedChanges,
     /// The version of the view after the last response of each broker.
     heard_at: BTreeMap<NodeId, u64>,
     /// The node that has sent the first usable response.
     pub(super) first_source: Option<NodeId>,
     /// A broker that may lag behind, until the updater has passed it to the network client.
-    pub(super) distrusted: Option<NodeId>,
+    pub(super) stale_source: Option<NodeId>,
 }
 
-impl ResponseTrust {
+impl StaleMetadataGuard {
     /// Records that the response for this version came from `node`.
     pub(super) fn note_response(&mut self, node: NodeId, cluster: &Cluster, version: u64) {
         self.first_source.get_or_insert(node);
@@ -40,15 +44,15 @@ impl ResponseTrust {
     }
 }
 
-/// Counters of suspicious responses, kept from one metadata response to the next.
+/// The changes that contradict the view, each with the responses that have reported it. They are kept from one metadata response to the next.
 #[derive(Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct UnconfirmedChanges {
     /// The consecutive responses with an older leader epoch, by topic and partition.
-    pub(super) older_epochs: BTreeMap<(Arc<str>, i32), Doubt>,
+    pub(super) older_epochs: BTreeMap<(Arc<str>, i32), Confirmation>,
     /// The consecutive UNKNOWN_TOPIC_OR_PARTITION errors, by topic.
-    pub(super) unknown_topics: BTreeMap<Arc<str>, Doubt>,
+    pub(super) unknown_topics: BTreeMap<Arc<str>, Confirmation>,
     /// The consecutive responses with fewer partitions, by topic.
-    pub(super) fewer_partitions: BTreeMap<Arc<str>, Doubt>,
+    pub(super) fewer_partitions: BTreeMap<Arc<str>, Confirmation>,
     pub(super) former_ids: FormerTopicIds,
 }
 
@@ -65,16 +69,16 @@ pub(super) struct ResponseSource {
     pub(super) at: Instant,
 }
 
-/// Consecutive responses with the same contradiction.
+/// The progress of confirming one change: the consecutive responses that have reported it.
 #[derive(Debug, Default)]
-pub(super) struct Doubt {
+pub(super) struct Confirmation {
     responses: u32,
     began_at: Option<Instant>,
     first_broker: Option<NodeId>,
     has_second_broker: bool,
 }
 
-impl Doubt {
+impl Confirmation {
     /// Counts a response. Returns whether there are `responses_min` of them. A broker that lags behind cannot confirm itself.
     pub(super) fn confirm(&mut self, source: ResponseSource, responses_min: u32) -> bool {
         self.responses = self.responses.saturating_add(1);
@@ -95,7 +99,7 @@ const IDS_MAX: usize = 4;
 const RESPONSES_MAX: u32 = 5;
 
 /// An unknown id needs only this many, if a broker has also refused a request because it does not know the topic.
-const RESPONSES_AFTER_REFUSAL: u32 = 2;
+const RESPONSES_AFTER_UNKNOWN_TOPIC: u32 = 2;
 
 /// The ids that topics had before, to recognize a response from before a topic was created again (metadata_05).
 ///
@@ -105,9 +109,9 @@ pub(super) struct FormerTopicIds {
     /// The newest id is the first one.
     ids: BTreeMap<Arc<str>, Vec<Uuid>>,
     /// The consecutive responses with another id than the known one.
-    responses: BTreeMap<Arc<str>, Doubt>,
-    /// Whether a broker has refused a request for an unknown topic or id, since the last response without doubts.
-    has_refusal: bool,
+    responses: BTreeMap<Arc<str>, Confirmation>,
+    /// Whether a broker has refused a request for an unknown topic or id, since the last response without unconfirmed changes.
+    has_unknown_topic_error: bool,
 }
 
 impl FormerTopicIds {
@@ -121,7 +125,7 @@ impl FormerTopicIds {
     }
 
     /// Counts a response with this id. Returns whether to ignore it. A single broker cannot lag behind others.
-    pub(super) fn doubt_id(
+    pub(super) fn awaits_confirmation(
         &mut self,
         name: &Arc<str>,
         known: Option<Uuid>,
@@ -135,7 +139,11 @@ impl FormerTopicIds {
             // The topic has left the view. It may return with its last id.
             None => !is_former || former.first() == Some(&id),
         };
-        let needed = if self.has_refusal && !is_former { RESPONSES_AFTER_REFUSAL } else { RESPONSES_MAX };
+        let needed = if self.has_unknown_topic_error && !is_former {
+            RESPONSES_AFTER_UNKNOWN_TOPIC
+        } else {
+            RESPONSES_MAX
+        };
         let is_accepted = id.is_zero()
             || is_plausible
             || self.responses.entry(Arc::clone(name)).or_default().confirm(source, needed);
@@ -146,18 +154,18 @@ impl FormerTopicIds {
     }
 
     /// Whether the last response has had another id for the topic, and more responses must confirm it.
-    pub(super) fn is_in_doubt(&self, name: &str) -> bool {
+    pub(super) fn has_unconfirmed_id(&self, name: &str) -> bool {
         self.responses.contains_key(name)
     }
 
     /// Notes that a broker does not know a topic or id of a request.
-    pub(super) fn note_refusal(&mut self) {
-        self.has_refusal = true;
+    pub(super) fn note_unknown_topic_error(&mut self) {
+        self.has_unknown_topic_error = true;
     }
 
     /// Ends the handling of a response.
     pub(super) fn end_response(&mut self) {
-        self.has_refusal &= !self.responses.is_empty();
+        self.has_unknown_topic_error &= !self.responses.is_empty();
     }
 
     pub(super) fn retain_topics(&mut self, keeps: impl Fn(&str) -> bool) {
