@@ -25,10 +25,12 @@ pub(super) struct Channel {
     pub(super) may_be_misrouted: bool,
     /// When the first bytes of the next response have arrived.
     pub(super) receiving_since: Option<Instant>,
+    /// When a request was last sent or completed, for connections.max.idle.ms.
+    pub(super) last_used: Instant,
 }
 
 impl Channel {
-    pub(super) fn new(id: ConnectionId, handshake: Handshake) -> Self {
+    pub(super) fn new(id: ConnectionId, handshake: Handshake, now: Instant) -> Self {
         Self {
             id,
             handshake,
@@ -36,6 +38,7 @@ impl Channel {
             renew_at: Instant::FAR_FUTURE,
             may_be_misrouted: false,
             receiving_since: None,
+            last_used: now,
         }
     }
 

@@ -1,21 +1,69 @@
-//! When a silent broker counts as unresponsive, and how long and why a broker has been unreachable.
+//! [`Responsiveness`]: decides when a silent broker counts as unresponsive.
 //!
 //! A broker is unresponsive after a multiple of the usual response time, but at least after a fixed minimum. The estimate is the one that
 //! TCP uses for retransmissions (RFC 6298). Kafka's clients notice a silent broker only after request.timeout.ms.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::authentication::AuthenticationFailure;
+use super::channel::InFlightRequest;
 use crate::time::Instant;
 
 /// Limits the influence of one slow response to this multiple of the current bound. So a single outage does not hide the next one, but the
 /// bound still adapts to a broker that stays slow.
 const SAMPLE_LIMIT: u32 = 2;
 
+/// The signs of life on one connection to a broker. They outlive the connection.
+#[derive(Debug, Default)]
+pub(super) struct Responsiveness {
+    response_times: ResponseTimes,
+    /// The time of the last response.
+    pub(super) answered_at: Instant,
+    /// When bytes or batches have last moved, or will move again after a throttle time. Silence and timeouts count from here.
+    pub(super) moved_at: Instant,
+    /// Until this time, the broker has asked not to get requests (KIP-219).
+    pub(super) throttled_until: Instant,
+    /// When the broker became unresponsive. `None` after its next response.
+    pub(super) unresponsive_since: Option<Instant>,
+}
+
+impl Responsiveness {
+    pub(super) fn is_unresponsive(&self) -> bool {
+        self.unresponsive_since.is_some()
+    }
+
+    /// Returns since when the oldest request in flight could have had its response. Responses come in order, so it has waited at least
+    /// until the request before it had one.
+    pub(super) fn silent_since(&self, oldest: &InFlightRequest) -> Instant {
+        oldest.sent_at.max(self.answered_at).max(self.moved_at).max(self.throttled_until) + oldest.may_wait
+    }
+
+    /// Returns the silence after which the broker is unresponsive.
+    pub(super) fn silence_bound(&self, floor: Duration) -> Duration {
+        self.response_times.bound(floor)
+    }
+
+    pub(super) fn note_response(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
+        if let Some(floor) = floor {
+            let took = now - request.sent_at.max(self.answered_at).max(self.throttled_until);
+            self.response_times.record_response_time(took.saturating_sub(request.may_wait), floor);
+        }
+        self.answered_at = now;
+    }
+
+    /// Starts the timeouts of the requests in flight again, because they only wait for their turn on the link (unhealthy_60).
+    pub(super) fn note_progress(&mut self, at: Instant) {
+        self.moved_at = self.moved_at.max(at);
+    }
+
+    /// Never shortens an earlier throttling.
+    pub(super) fn throttle_until(&mut self, until: Instant) {
+        self.throttled_until = self.throttled_until.max(until);
+    }
+}
+
 /// The usual response time of a broker.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct ResponseTimes {
+struct ResponseTimes {
     /// `None` before the first response.
     estimate: Option<Estimate>,
 }
@@ -29,7 +77,7 @@ struct Estimate {
 
 impl ResponseTimes {
     /// Adds the duration of a request.
-    pub(super) fn record_response_time(&mut self, took: Duration, floor: Duration) {
+    fn record_response_time(&mut self, took: Duration, floor: Duration) {
         let took = took.min(self.bound(floor) * SAMPLE_LIMIT);
         let Some(Estimate { mean, deviation }) = &mut self.estimate else {
             self.estimate = Some(Estimate { mean: took, deviation: took / 2 });
@@ -40,70 +88,9 @@ impl ResponseTimes {
     }
 
     /// The silence after which the broker is unresponsive.
-    pub(super) fn bound(&self, floor: Duration) -> Duration {
+    fn bound(&self, floor: Duration) -> Duration {
         self.estimate.map_or(floor, |Estimate { mean, deviation }| floor.max(mean + deviation * 4))
     }
-}
-
-/// The client warns if a broker has been unreachable for this time.
-const WARN_AFTER: Duration = Duration::from_secs(1);
-/// The minimum time between two warnings about the same broker.
-const WARN_INTERVAL: Duration = Duration::from_secs(30);
-
-/// An outage starts with the first connection attempt and ends with a completed handshake. Errors and warnings describe it.
-#[derive(Debug, Default)]
-pub(super) struct Outage {
-    began_at: Option<Instant>,
-    next_warning_at: Instant,
-    /// The reason of the last failed attempt, with the address. Before the first attempt: why the last connection ended.
-    cause: Option<Arc<str>>,
-    /// The last attempt, if it has failed after the client's last working connection has ended. An older failure may be outdated.
-    pub(super) recent_failure: Option<FailedAttempt>,
-}
-
-#[derive(Debug)]
-pub(super) enum FailedAttempt {
-    AuthenticationFailed(AuthenticationFailure),
-    Unreachable,
-}
-
-impl Outage {
-    /// Starts the outage with a connection attempt, if it has not started yet.
-    pub(super) fn begin(&mut self, now: Instant) {
-        if self.began_at.is_none() {
-            *self = Self { began_at: Some(now), next_warning_at: now + WARN_AFTER, ..Self::default() };
-        }
-    }
-
-    pub(super) fn note_failure(&mut self, cause: &str) {
-        self.cause = Some(cause.into());
-    }
-
-    pub(super) fn cause(&self) -> Option<&Arc<str>> {
-        self.cause.as_ref()
-    }
-
-    pub(super) fn began_at(&self) -> Option<Instant> {
-        self.began_at
-    }
-
-    pub(super) fn end(&mut self) {
-        *self = Self::default();
-    }
-
-    /// When to log the next warning.
-    pub(super) fn warn_at(&self) -> Instant {
-        self.began_at.map_or(Instant::FAR_FUTURE, |_| self.next_warning_at)
-    }
-
-    pub(super) fn note_warning(&mut self, now: Instant) {
-        self.next_warning_at = now + WARN_INTERVAL;
-    }
-}
-
-/// The time since `since`, rounded to milliseconds for messages.
-pub(super) fn elapsed(since: Instant, now: Instant) -> Duration {
-    Duration::from_millis(u64::try_from((now - since).as_millis()).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]

@@ -28,9 +28,6 @@ const BYTES_PER_ELEMENT: usize = 32;
 /// A low milena.response.max.bytes must not refuse fetches, which may be larger.
 const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
 
-/// The pause between two lookups of the name of a broker whose open connection is silent.
-const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
-
 impl NetworkClient {
     /// Handles an event of the driver. Events of closed connections are ignored.
     pub fn handle_event(&mut self, event: Event, now: Instant) {
@@ -97,16 +94,16 @@ impl NetworkClient {
         now: Instant,
     ) {
         let Some(state) = self.nodes.get_mut(node) else { return };
-        if *state.node.host != *host {
+        if *state.broker.node.host != *host {
             return;
         }
-        state.next_lookup_at = Some(now + LOOKUP_INTERVAL);
-        if state.state != ConnectionState::Connecting || !state.race.is_empty() {
+        state.addresses.note_lookup(now);
+        if state.state != ConnectionState::Connecting || !state.addresses.race.is_empty() {
             return self.follow_addresses(node, result.as_deref().unwrap_or_default(), now);
         }
         match result {
             Ok(addresses) if !addresses.is_empty() => {
-                state.resolved(addresses.clone());
+                state.addresses.set_resolved(addresses.clone());
                 self.begin_attempt(node, now);
             }
             Ok(_) => self.connect_failed(node, &format!("the name `{host}` has no address"), now),
@@ -132,16 +129,17 @@ impl NetworkClient {
         let is_unresponsive = self.is_unresponsive_for(node);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         if let Some(channel) = &state.channel {
-            let has_moved = state.last_address.is_some_and(|connected| !addresses.contains(&connected));
+            let has_moved =
+                state.addresses.connected.is_some_and(|connected| !addresses.contains(&connected));
             // The end of a share session would release its records, also if no request is in flight.
             let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
-            if is_unresponsive && has_moved && is_safe_to_close && now >= state.may_follow_name_at {
-                state.may_follow_name_at = now + self.request_timeout;
-                tracing::info!(node = node.id, address = %state.address, "the broker does not respond, and its name has a new address: connecting again");
+            if is_unresponsive && has_moved && is_safe_to_close && now >= state.addresses.may_follow_name_at {
+                state.addresses.may_follow_name_at = now + self.request_timeout;
+                tracing::info!(node = node.id, address = %state.broker.address, "the broker does not respond, and its name has a new address: connecting again");
                 let reason = "it does not respond, and its name has a new address";
                 self.disconnect(node, DisconnectCause::Abandoned, reason, now);
             }
-        } else if state.state == ConnectionState::Connecting && state.race.update(addresses) {
+        } else if state.state == ConnectionState::Connecting && state.addresses.race.update(addresses) {
             self.begin_attempt(node, now);
         }
     }
@@ -150,8 +148,8 @@ impl NetworkClient {
     /// (connections_16).
     pub(super) fn connect_failed(&mut self, node: NodeLane, reason: &str, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        state.connect_failed();
-        if state.race.has_untried() {
+        state.setup.note_failed_connect();
+        if state.addresses.race.has_untried() {
             self.begin_attempt(node, now);
         } else {
             self.disconnect(node, DisconnectCause::SetupFailed, reason, now);
@@ -161,20 +159,18 @@ impl NetworkClient {
     fn handle_connected(&mut self, connection: ConnectionId, now: Instant) {
         let timeout = self.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        let handshake = state.new_handshake(&self.security);
         if state.state != ConnectionState::Connecting {
             return bug!("{connection:?} has connected, but {node:?} does not wait for it");
         }
-        let others = state.won(connection, handshake);
-        state.opened(timeout, now);
+        let others = state.open_channel(connection, &self.security, timeout, now);
         others.into_iter().for_each(|other| self.drop_connection(other));
         self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 
     fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        state.last_used = now;
         let Some(channel) = state.channel_mut(connection) else { return };
+        channel.last_used = now;
         if let Some(written) = channel.in_flight.take_written() {
             self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
             if self.in_flight(node) == 0 {
@@ -188,7 +184,7 @@ impl NetworkClient {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.receiving_since.get_or_insert(now);
-        state.record_progress(now);
+        state.responsiveness.note_progress(now);
         self.mark_responsive(node, now);
     }
 
@@ -208,19 +204,21 @@ impl NetworkClient {
         let Some(request) = channel.in_flight.take_answered() else {
             return bug!("{node:?} has lost the request of a response");
         };
+        if !request.is_handshake() {
+            channel.last_used = now;
+        }
         let transfer_time = channel.receiving_since.take().map_or(Duration::ZERO, |since| now - since);
         if request.fetch_bytes.is_some() {
             state.sizes.on_fetch_response(body.len(), transfer_time);
         }
         let response = response_to(&request, body, self.max_response_size);
-        state.answered(&request, self.suspicion_floor, now);
+        state.note_response(&request, self.suspicion_floor, now);
         if request.is_handshake() {
             // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
-            state.setup_deadline = now + step_timeout;
+            state.setup.deadline = Some(now + step_timeout);
             // The broker still counts as unresponsive: a broker that answers may still fail the handshake.
             self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
         } else {
-            state.last_used = now;
             self.mark_responsive(node, now);
             self.metrics.note_response(node.id, &request, now);
             self.complete(node, &request, Ok(response));
@@ -240,8 +238,8 @@ impl NetworkClient {
 
     fn handle_disconnected(&mut self, connection: ConnectionId, reason: &str, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        if state.race.sockets().any(|opening| opening == connection) {
-            let others = state.race.lost(connection);
+        if state.addresses.race.sockets().any(|opening| opening == connection) {
+            let others = state.addresses.race.lost(connection);
             self.metrics.note_end(connection, reason);
             self.drop_connection(connection);
             if !others {
@@ -360,7 +358,7 @@ impl NetworkClient {
                 now + lifetime.mul_f64(self.rng.random_range(0.85..0.95)).max(SESSION_USE_MIN)
             });
         }
-        state.ready(now);
+        state.note_ready(now);
         self.mark_responsive(node, now);
         self.note_change(node, StateChange::Ready);
         self.drop_retiring(now);
@@ -378,9 +376,9 @@ impl NetworkClient {
         }
         if let HandshakeError::Misrouted { found: Some(id), .. } = error
             && let Some(state) = self.nodes.get_mut(node)
-            && let Some(address) = state.last_address
+            && let Some(address) = state.addresses.connected
         {
-            state.other_clusters.note(address, id);
+            state.addresses.other_clusters.note(address, id);
         }
         let cause = match *error {
             HandshakeError::Decode(_) => DisconnectCause::ProtocolViolation,
@@ -404,7 +402,7 @@ impl NetworkClient {
 
     /// A former bootstrap address does not count: a certificate may have its name, but not the names in the metadata.
     fn is_logged_in(&self) -> bool {
-        self.nodes.iter().any(|(_, state)| !state.retiring && state.state == ConnectionState::Ready)
+        self.nodes.iter().any(|(_, state)| !state.broker.is_retiring && state.state == ConnectionState::Ready)
     }
 
     /// Returns the error for all callers, if after `change` all nodes have failed, at least one of them in the authentication.
@@ -418,7 +416,7 @@ impl NetworkClient {
         let has_failed = |id| self.nodes.lanes(id).any(|(_, state)| state.has_failed_to_connect());
         let earlier = || self.nodes.iter().find_map(|(_, state)| state.authentication_failure());
         let failure = change.authentication_failure().or_else(earlier)?;
-        self.nodes.mains().all(|(id, state)| state.retiring || has_failed(id)).then_some(failure)
+        self.nodes.mains().all(|(id, state)| state.broker.is_retiring || has_failed(id)).then_some(failure)
     }
 
     /// Logs in again, or closes the connection if its session is too short for that. No request is in flight.
@@ -429,8 +427,8 @@ impl NetworkClient {
         if channel.handshake.session_lifetime() < Some(RENEWABLE_LIFETIME_MIN) {
             return self.disconnect(node, DisconnectCause::Dropped, "the SASL session ends", now);
         }
-        tracing::debug!(node = node.id, address = %state.address, "logging in again before the SASL session ends");
-        state.setup_deadline = deadline;
+        tracing::debug!(node = node.id, address = %state.broker.address, "logging in again before the SASL session ends");
+        state.setup.deadline = Some(deadline);
         channel.handshake.repeat_login(&self.security);
         let connection = channel.id;
         self.metrics.note_renewal(connection, now);
@@ -441,7 +439,7 @@ impl NetworkClient {
     fn handle_hang_up(&mut self, node: NodeLane, reason: &str, now: Instant) {
         let may_lack_login = self.security.mechanism.is_none() && !self.was_bootstrapped;
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        let was_checked = std::mem::take(&mut state.may_require_sasl);
+        let was_checked = std::mem::take(&mut state.next_handshake.may_require_sasl);
         if state.state == ConnectionState::CheckingApiVersions {
             let explained = state.note_hang_up(reason, self.security.has_tls);
             return self.disconnect(
@@ -455,9 +453,13 @@ impl NetworkClient {
             .channel
             .as_ref()
             .is_some_and(|channel| channel.handshake.versions().versions(ApiKey::SaslHandshake).is_some());
-        state.may_require_sasl = may_lack_login && knows_sasl && !was_checked && state.in_flight() > 0;
-        let cause =
-            if state.may_require_sasl { DisconnectCause::FirstRequestDropped } else { DisconnectCause::Lost };
+        state.next_handshake.may_require_sasl =
+            may_lack_login && knows_sasl && !was_checked && state.in_flight() > 0;
+        let cause = if state.next_handshake.may_require_sasl {
+            DisconnectCause::FirstRequestDropped
+        } else {
+            DisconnectCause::Lost
+        };
         self.disconnect(node, cause, reason, now);
     }
 }

@@ -21,10 +21,12 @@ pub(crate) use selection::Attempts;
 pub use selection::{LeastLoaded, NodeReadiness};
 
 use super::channel::{Channel, InFlightRequest, Purpose};
-use super::cluster_connection_states::{Attempt, Backoffs, ClusterConnectionStates, NodeConnection};
+use super::cluster_connection_states::ClusterConnectionStates;
 use super::connect_race::ConnectRace;
 use super::connection_metrics::ConnectionMetrics;
+use super::connection_setup::Backoffs;
 use super::handshake::{BrokerIdentity, ChannelSecurity};
+use super::node_connection::NodeConnection;
 use super::size_controller::Failure;
 use super::{
     ClientRequest, ClientResponse, ConnectionId, ConnectionState, FetchSample, Lane, NodeApiVersions, NodeId,
@@ -222,17 +224,17 @@ impl NetworkClient {
         for id in self.nodes.ids() {
             let Some(state) = self.nodes.expected_mut(id) else { continue };
             match cluster.node(id.id) {
-                Some(node) if node.host == state.node.host && node.port == state.node.port => {
-                    (state.retiring, state.is_unlisted) = (false, false);
+                Some(node) if node.host == state.broker.node.host && node.port == state.broker.node.port => {
+                    (state.broker.is_retiring, state.broker.is_unlisted) = (false, false);
                 }
                 Some(_) => self.forget(id, "the address in the metadata has changed", now),
-                None if id.id < 0 && state.state == ConnectionState::Ready => state.retiring = true,
+                None if id.id < 0 && state.state == ConnectionState::Ready => state.broker.is_retiring = true,
                 None if unlisted.contains(&id.id) && !cluster.is_bootstrap() => {}
                 None if self.awaits_removed_brokers
                     && state.state == ConnectionState::Ready
                     && state.in_flight() > 0 =>
                 {
-                    state.retiring = true;
+                    state.broker.is_retiring = true;
                 }
                 None => self.forget(id, "the node is no longer in the metadata", now),
             }
@@ -241,7 +243,7 @@ impl NetworkClient {
             let identity = self.identity_of(node.id, cluster);
             for lane in Lane::ON_DEMAND {
                 if let Some(further) = self.nodes.get_mut(NodeLane { id: node.id, lane }) {
-                    further.identity.clone_from(&identity);
+                    further.broker.identity.clone_from(&identity);
                 }
             }
             self.nodes.get_or_insert(node).set_identity(identity);
@@ -260,18 +262,18 @@ impl NetworkClient {
         if !cluster.is_bootstrap() && self.nodes.get(node.id.into()).is_none() {
             let identity = self.identity_of(node.id, cluster);
             let state = self.nodes.get_or_insert(&Arc::new(node));
-            (state.identity, state.is_unlisted) = (identity, true);
+            (state.broker.identity, state.broker.is_unlisted) = (identity, true);
         }
     }
 
     /// Whether the node is known only from [`add_coordinator`](Self::add_coordinator).
     pub(crate) fn is_unlisted(&self, node: NodeId) -> bool {
-        self.nodes.get(node.into()).is_some_and(|state| state.is_unlisted)
+        self.nodes.get(node.into()).is_some_and(|state| state.broker.is_unlisted)
     }
 
     /// The other cluster that the node's host has reported instead of the expected one.
     pub(crate) fn other_cluster_at(&self, node: NodeId) -> Option<OtherCluster<'_>> {
-        self.nodes.get(node.into())?.other_clusters.reported()
+        self.nodes.get(node.into())?.addresses.other_clusters.reported()
     }
 
     fn forget(&mut self, node: NodeLane, reason: &str, now: Instant) {
@@ -305,29 +307,29 @@ impl NetworkClient {
 
     fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        match state.begin(&self.backoffs, &mut self.rng, now) {
-            Attempt::Resolve => self.resolve(node),
-            Attempt::Connect(address) => self.connect(node, address, ConnectRace::began),
+        match state.begin_attempt(&self.backoffs, &mut self.rng, now) {
+            None => self.resolve(node),
+            Some(address) => self.connect(node, address, ConnectRace::began),
         }
     }
 
     fn resolve(&mut self, node: NodeLane) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        state.next_lookup_at = None;
-        let (host, port) = (Arc::clone(&state.node.host), state.node.port);
+        state.addresses.is_resolving = true;
+        let (host, port) = (Arc::clone(&state.broker.node.host), state.broker.node.port);
         self.commands.push_back(Command::Resolve { node: node.id, host, port });
     }
 
     /// Tries an address of the host again in parallel, because none of them has responded.
     fn retry_address(&mut self, node: NodeLane, now: Instant) {
-        let next = self.nodes.expected_mut(node).and_then(|state| state.race.next_retry(now));
+        let next = self.nodes.expected_mut(node).and_then(|state| state.addresses.race.next_retry(now));
         let Some((address, before)) = next else { return };
         if let Some(before) = before {
             self.drop_connection(before);
         }
         self.connect(node, address, ConnectRace::record_retry);
         // The host may have a new address (connections_60). The attempts do not wait for the response, because DNS may be down too.
-        if self.nodes.get(node).is_some_and(|state| state.next_lookup_at.is_some()) {
+        if self.nodes.get(node).is_some_and(|state| !state.addresses.is_resolving) {
             self.resolve(node);
         }
     }
@@ -341,8 +343,8 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         self.last_connection += 1;
         let connection = ConnectionId(self.last_connection);
-        began(&mut state.race, connection, address);
-        let host = Arc::clone(&state.node.host);
+        began(&mut state.addresses.race, connection, address);
+        let host = Arc::clone(&state.broker.node.host);
         self.nodes.bind(node, connection);
         self.commands.push_back(Command::Connect { connection, node: node.id, host, address });
     }
@@ -363,15 +365,17 @@ impl NetworkClient {
     pub fn connection_failed(&self, node: impl Into<NodeLane>, now: Instant) -> bool {
         let waits =
             |s: ConnectionState, retry_at: Instant| s == ConnectionState::Disconnected && now < retry_at;
-        self.nodes.get(node.into()).is_some_and(|state| waits(state.state, state.retry_at))
+        self.nodes.get(node.into()).is_some_and(|state| waits(state.state, state.setup.retry_at))
     }
 
     /// When to check the node again, if no event comes before: the end of its backoff or throttling.
     pub fn poll_delay(&self, node: impl Into<NodeLane>, now: Instant) -> Instant {
         match self.nodes.get(node.into()) {
-            Some(state) if state.state == ConnectionState::Disconnected => state.retry_at.max(now),
-            Some(state) if state.state == ConnectionState::Ready && now < state.throttled_until => {
-                state.throttled_until
+            Some(state) if state.state == ConnectionState::Disconnected => state.setup.retry_at.max(now),
+            Some(state)
+                if state.state == ConnectionState::Ready && now < state.responsiveness.throttled_until =>
+            {
+                state.responsiveness.throttled_until
             }
             _ => Instant::FAR_FUTURE,
         }
@@ -387,7 +391,7 @@ impl NetworkClient {
         let node = node.into();
         self.nodes
             .get(node)
-            .map_or_else(|| Arc::from(format!("node {node}")), |state| Arc::clone(&state.address))
+            .map_or_else(|| Arc::from(format!("node {node}")), |state| Arc::clone(&state.broker.address))
     }
 
     /// The number of requests in flight to the node.
@@ -423,7 +427,7 @@ impl NetworkClient {
     pub(crate) fn is_unresponsive_for(&self, node: NodeLane) -> bool {
         let mut lanes =
             self.nodes.lanes(node.id).filter(|(other, _)| *other == node || other.lane != Lane::Transaction);
-        lanes.any(|(_, state)| state.unresponsive_since.is_some())
+        lanes.any(|(_, state)| state.responsiveness.is_unresponsive())
     }
 
     /// Changes whenever a node becomes unresponsive or is no longer unresponsive.
@@ -441,7 +445,7 @@ impl NetworkClient {
     pub fn has_unresponsive_node(&self) -> bool {
         self.nodes
             .iter()
-            .any(|(node, state)| node.lane != Lane::Transaction && state.unresponsive_since.is_some())
+            .any(|(node, state)| node.lane != Lane::Transaction && state.responsiveness.is_unresponsive())
     }
 
     /// max.in.flight.requests.per.connection.
@@ -539,7 +543,7 @@ impl NetworkClient {
                 if let Some(state) = self.nodes.get_mut(node)
                     && let Some(channel) = &mut state.channel
                 {
-                    state.last_used = now;
+                    channel.last_used = now;
                     self.commands.push_back(channel.transmit(in_flight, frame));
                 } else {
                     bug!("{node:?} has API versions, but no socket");
@@ -587,7 +591,7 @@ impl NetworkClient {
 
     /// Whether a connection that has carried batches with acks=0 still expects a response. An unresponsive broker does not count.
     pub(crate) fn may_lose_writes(&self) -> bool {
-        let responsive = self.nodes.iter().filter(|(_, state)| state.unresponsive_since.is_none());
+        let responsive = self.nodes.iter().filter(|(_, state)| !state.responsiveness.is_unresponsive());
         responsive
             .filter_map(|(_, state)| state.channel.as_ref())
             .any(|channel| channel.in_flight.may_lose_writes())
@@ -627,7 +631,7 @@ impl NetworkClient {
         if now < overdue_at {
             return overdue_at;
         }
-        tracing::info!(node = node.id, address = %state.address, "the link has turned slow: asking for less");
+        tracing::info!(node = node.id, address = %state.broker.address, "the link has turned slow: asking for less");
         if let Some(bytes) = in_flight.largest_controlled_size() {
             state.sizes.on_failure(Failure::TimedOut, bytes);
         }

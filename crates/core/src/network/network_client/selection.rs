@@ -6,7 +6,7 @@ use rand::RngExt;
 
 use super::{ConnectionState, NetworkClient, NodeId, RequestToken};
 use crate::network::Lane;
-use crate::network::cluster_connection_states::NodeConnection;
+use crate::network::node_connection::NodeConnection;
 use crate::time::Instant;
 
 /// After this many failures in a row, another attempt to connect does not delay a rebootstrap.
@@ -121,8 +121,8 @@ impl NetworkClient {
         let lanes: Vec<_> =
             self.nodes.lanes(node).map(|(node, _)| node).filter(|node| node.lane != Lane::Share).collect();
         for lane in lanes {
-            if let Some(NodeConnection { channel: Some(channel), identity, .. }) = self.nodes.get_mut(lane) {
-                channel.mark_as_misrouted(identity.is_some());
+            if let Some(NodeConnection { channel: Some(channel), broker, .. }) = self.nodes.get_mut(lane) {
+                channel.mark_as_misrouted(broker.identity.is_some());
             }
         }
     }
@@ -133,7 +133,7 @@ impl NetworkClient {
     pub fn any_connected(&self, now: Instant) -> bool {
         let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
         connected.any(|(node, state)| {
-            node.lane == Lane::Main || state.in_flight() > 0 || now < state.last_used + self.request_timeout
+            node.lane == Lane::Main || state.in_flight() > 0 || now < state.last_used() + self.request_timeout
         })
     }
 
@@ -142,9 +142,9 @@ impl NetworkClient {
     pub(crate) fn have_all_failed(&self, now: Instant) -> bool {
         self.nodes.mains().all(|(_, state)| {
             let is_promising = state.state != ConnectionState::Disconnected
-                && state.failed_attempts < PROMISING_ATTEMPTS_MAX
+                && state.setup.failed_attempts < PROMISING_ATTEMPTS_MAX
                 && (state.state != ConnectionState::Connecting
-                    || now < state.connecting_since + CONNECT_PATIENCE);
+                    || now < state.setup.started_at + CONNECT_PATIENCE);
             state.outage.recent_failure.is_some() && !is_promising
         })
     }
@@ -155,7 +155,7 @@ impl NetworkClient {
     }
 
     fn next_candidate_but(&self, now: Instant, avoid: impl Fn(NodeId) -> bool) -> Instant {
-        let waits = self.nodes.mains().filter(|(node, state)| !state.retiring && !avoid(*node));
+        let waits = self.nodes.mains().filter(|(node, state)| !state.broker.is_retiring && !avoid(*node));
         waits.map(|(node, _)| self.poll_delay(node, now)).min().unwrap_or(Instant::FAR_FUTURE)
     }
 
@@ -166,7 +166,7 @@ impl NetworkClient {
         };
         let attempts = self.nodes.mains().filter(|(_, state)| connecting(state));
         let (count, latest) = attempts.fold((0_u32, Instant::ORIGIN), |(count, latest), (_, state)| {
-            (count + 1, latest.max(state.connecting_since))
+            (count + 1, latest.max(state.setup.started_at))
         });
         let doublings = count.saturating_sub(1).min(u32::BITS - 1);
         latest + CONNECT_STAGGER.saturating_mul(1 << doublings).min(CONNECT_STAGGER_MAX)
@@ -179,12 +179,12 @@ impl NetworkClient {
         next_attempt_at: Instant,
         now: Instant,
     ) -> Option<(u8, NodeReadiness)> {
-        let unresponsive = state.unresponsive_since.is_some();
+        let unresponsive = state.responsiveness.is_unresponsive();
         match state.state {
             ConnectionState::Ready
                 if state.is_ready(now) && state.in_flight() < self.in_flight_limit && !unresponsive =>
             {
-                Some((u8::from(state.retiring), NodeReadiness::Ready))
+                Some((u8::from(state.broker.is_retiring), NodeReadiness::Ready))
             }
             ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
                 let rank = if now < next_attempt_at { 2 } else { 5 };

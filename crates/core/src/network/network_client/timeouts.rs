@@ -10,8 +10,8 @@ use super::{
 use crate::engine::Command;
 use crate::network::Response;
 use crate::network::channel::{InFlightRequest, InFlightRequests};
-use crate::network::cluster_connection_states::{NO_CREDENTIALS, NodeConnection};
-use crate::network::responsiveness::FailedAttempt;
+use crate::network::node_connection::{NO_CREDENTIALS, NodeConnection};
+use crate::network::outage::FailedAttempt;
 use crate::network::size_controller::Failure;
 use crate::time::Instant;
 
@@ -28,10 +28,10 @@ impl NetworkClient {
                 self.resolve(node);
             }
             let Some(state) = self.nodes.get(node) else { continue };
-            if now >= state.setup_deadline {
+            if state.setup.deadline.is_some_and(|deadline| now >= deadline) {
                 self.setup_timed_out(node, now);
-            } else if now >= state.race.next_at() {
-                if state.race.has_untried() {
+            } else if now >= state.addresses.race.next_at() {
+                if state.addresses.race.has_untried() {
                     self.begin_attempt(node, now);
                 } else {
                     self.retry_address(node, now);
@@ -40,7 +40,7 @@ impl NetworkClient {
                 let reason = "no response within the request timeout";
                 self.disconnect(node, DisconnectCause::RequestTimedOut, reason, now);
             } else if now >= state.replace_at() {
-                tracing::info!(node = node.id, address = %state.address, "the broker keeps refusing what the metadata assigns to it: connecting again");
+                tracing::info!(node = node.id, address = %state.broker.address, "the broker keeps refusing what the metadata assigns to it: connecting again");
                 self.close(node, "it may lead to another broker", now);
             } else if now >= state.renew_at() {
                 self.renew_session(node, now);
@@ -57,7 +57,7 @@ impl NetworkClient {
 
     fn next_timeout_of(&self, node: NodeLane, state: &NodeConnection) -> Instant {
         let idle = if is_idle(node, state) {
-            state.last_used + self.connections_max_idle
+            state.last_used() + self.connections_max_idle
         } else {
             Instant::FAR_FUTURE
         };
@@ -65,8 +65,8 @@ impl NetworkClient {
         let timeouts = [
             unresponsive_at.unwrap_or(Instant::FAR_FUTURE),
             state.lookup_at(),
-            state.setup_deadline,
-            state.race.next_at(),
+            state.setup.deadline.unwrap_or(Instant::FAR_FUTURE),
+            state.addresses.race.next_at(),
             state.next_deadline(),
             state.replace_at(),
             state.renew_at(),
@@ -81,7 +81,7 @@ impl NetworkClient {
         if state.unresponsive_at(floor).is_some_and(|at| now >= at) {
             let since = match state.state {
                 ConnectionState::Ready => state.oldest().map_or(now, |oldest| oldest.sent_at),
-                _ => state.connecting_since,
+                _ => state.setup.started_at,
             };
             self.mark_unresponsive(node, now - since, now);
         }
@@ -90,7 +90,7 @@ impl NetworkClient {
     fn mark_unresponsive(&mut self, node: NodeLane, silent: Duration, now: Instant) {
         let was_unresponsive = self.is_unresponsive(node.id);
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        state.unresponsive_since.get_or_insert(now);
+        state.responsiveness.unresponsive_since.get_or_insert(now);
         if !was_unresponsive {
             self.responsiveness_changes += 1;
             let address = self.address(node);
@@ -102,11 +102,11 @@ impl NetworkClient {
     /// Handles a response on this connection. The node stays unresponsive while another connection to the node is silent.
     pub(super) fn mark_responsive(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
-        if state.unresponsive_since.take().is_none() {
+        if state.responsiveness.unresponsive_since.take().is_none() {
             return;
         }
         // The broker was only slow. For a while, its next silence is no sign that it has moved.
-        state.may_follow_name_at = now + self.request_timeout;
+        state.addresses.may_follow_name_at = now + self.request_timeout;
         if !self.is_unresponsive(node.id) {
             self.responsiveness_changes += 1;
             let address = self.address(node);
@@ -141,11 +141,11 @@ impl NetworkClient {
     }
 
     fn setup_timed_out(&mut self, node: NodeLane, now: Instant) {
-        let state = self.nodes.get(node).map(|state| (state.state, state.race.is_empty()));
+        let state = self.nodes.get(node).map(|state| (state.state, state.addresses.race.is_empty()));
         match state {
             Some((ConnectionState::Connecting, false)) => {
                 // Give up the last address, so that the next one can start.
-                let last = self.nodes.get_mut(node).and_then(|state| state.race.give_up_last());
+                let last = self.nodes.get_mut(node).and_then(|state| state.addresses.race.give_up_last());
                 last.into_iter().for_each(|connection| self.drop_connection(connection));
                 self.connect_failed(node, "no answer to the connection request", now);
             }
@@ -166,7 +166,7 @@ impl NetworkClient {
     fn close_idle(&mut self, now: Instant) {
         let idle = self.nodes.iter().filter(|(node, state)| is_idle(*node, state));
         let oldest =
-            idle.min_by_key(|(_, state)| state.last_used).map(|(node, state)| (node, state.last_used));
+            idle.min_by_key(|(_, state)| state.last_used()).map(|(node, state)| (node, state.last_used()));
         if let Some((node, _)) = oldest.filter(|(_, used)| now >= *used + self.connections_max_idle) {
             self.disconnect(node, DisconnectCause::Idle, "idle for connections.max.idle.ms", now);
         }
@@ -195,7 +195,7 @@ impl NetworkClient {
             return;
         }
         if cause == DisconnectCause::SetupFailed {
-            state.other_clusters.clear();
+            state.addresses.other_clusters.clear();
         }
         let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
         // A broker that has unanswered requests or fails the handshake counts as unresponsive.
@@ -206,15 +206,14 @@ impl NetworkClient {
                 | DisconnectCause::Misrouted
                 | DisconnectCause::AuthenticationFailed { .. }
         );
-        let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.connecting_since));
-        if unwanted && state.unresponsive_since.take().is_some() {
+        let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.setup.started_at));
+        if unwanted && state.responsiveness.unresponsive_since.take().is_some() {
             self.responsiveness_changes += 1;
         }
         let has_worked =
             state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
-        state.ended(!unwanted, &self.backoffs, &mut self.rng, now);
-        let retiring = state.retiring;
-        let channel = state.channel.take();
+        let channel = state.note_end(!unwanted, &self.backoffs, &mut self.rng, now);
+        let retiring = state.broker.is_retiring;
         if let Some(bytes) = channel.as_ref().and_then(|channel| channel.in_flight.largest_controlled_size())
         {
             match cause {
@@ -225,7 +224,7 @@ impl NetworkClient {
                 _ => {}
             }
         }
-        let open = channel.iter().map(|channel| channel.id).chain(state.race.end());
+        let open = channel.iter().map(|channel| channel.id).chain(state.addresses.race.end());
         for connection in open.collect::<Vec<_>>() {
             self.metrics.note_end(connection, reason);
             self.drop_connection(connection);
@@ -301,11 +300,12 @@ impl NetworkClient {
 
     /// Closes idle connections to bootstrap addresses when a broker from the metadata is ready.
     pub(super) fn drop_retiring(&mut self, now: Instant) {
-        let named_ready = self.nodes.iter().any(|(_, s)| !s.retiring && s.state == ConnectionState::Ready);
+        let named_ready =
+            self.nodes.iter().any(|(_, s)| !s.broker.is_retiring && s.state == ConnectionState::Ready);
         if !named_ready {
             return;
         }
-        let idle = self.nodes.iter().filter(|(_, state)| state.retiring && state.in_flight() == 0);
+        let idle = self.nodes.iter().filter(|(_, state)| state.broker.is_retiring && state.in_flight() == 0);
         let done: Vec<NodeLane> = idle.map(|(node, _)| node).collect();
         for node in done {
             self.forget(node, "a broker from the metadata is connected now", now);

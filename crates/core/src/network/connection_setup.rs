@@ -1,0 +1,88 @@
+//! [`ConnectionSetup`]: the timeouts of attempts to connect, and the backoff between them (KIP-580, KIP-601).
+
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+
+use crate::backoff::ExponentialBackoff;
+use crate::config::ClientConfig;
+use crate::time::Instant;
+
+/// The backoffs and timeouts of all nodes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Backoffs {
+    reconnect: ExponentialBackoff,
+    setup: ExponentialBackoff,
+    setup_base: Duration,
+}
+
+impl Backoffs {
+    pub(super) fn new(config: &ClientConfig) -> Self {
+        // A timeout of 0 would never grow, so no attempt could succeed. Without a backoff, they would also follow each other at once.
+        let setup_base = config.connection_setup_timeout.max(Duration::from_millis(1));
+        Self {
+            reconnect: ExponentialBackoff::new(config.reconnect_backoff, config.reconnect_backoff_max),
+            setup: ExponentialBackoff::new(setup_base, config.connection_setup_timeout_max),
+            setup_base,
+        }
+    }
+
+    /// The initial value of socket.connection.setup.timeout.ms. It grows with each failure.
+    pub(super) fn setup_base(&self) -> Duration {
+        self.setup_base
+    }
+}
+
+/// The attempts to connect to one node.
+#[derive(Debug, Default)]
+pub(super) struct ConnectionSetup {
+    /// When the current attempt has started.
+    pub(super) started_at: Instant,
+    /// When the current attempt, or a repeated login, times out.
+    pub(super) deadline: Option<Instant>,
+    /// When the next attempt may start.
+    pub(super) retry_at: Instant,
+    /// How long the open connection has needed until it was ready.
+    pub(super) duration: Duration,
+    /// The number of consecutive attempts that did not become `Ready`.
+    pub(super) failed_attempts: u32,
+    /// The number of consecutive attempts whose socket did not connect.
+    failed_connects: u32,
+}
+
+impl ConnectionSetup {
+    /// Starts the timeout for a DNS lookup, or for a socket to the next address.
+    pub(super) fn start_timeout(&mut self, backoffs: &Backoffs, rng: &mut SmallRng, now: Instant) {
+        self.deadline = Some(now + backoffs.setup.after(self.failed_connects, rng));
+    }
+
+    /// Handles a socket that could not connect.
+    pub(super) fn note_failed_connect(&mut self) {
+        self.failed_connects = self.failed_connects.saturating_add(1);
+    }
+
+    /// Handles a connected socket. Later failures do not count as failed connects.
+    pub(super) fn note_connected(&mut self, handshake_deadline: Instant) {
+        (self.failed_connects, self.deadline) = (0, Some(handshake_deadline));
+    }
+
+    /// Handles a completed handshake. Only this resets the reconnect backoff.
+    pub(super) fn note_ready(&mut self) {
+        (self.failed_attempts, self.deadline) = (0, None);
+    }
+
+    /// Handles the end of a connection or attempt. Starts the backoff, unless the client no longer wants the connection.
+    pub(super) fn note_end(
+        &mut self,
+        is_wanted: bool,
+        backoffs: &Backoffs,
+        rng: &mut SmallRng,
+        now: Instant,
+    ) {
+        (self.retry_at, self.deadline) = (now, None);
+        if is_wanted {
+            self.retry_at += backoffs.reconnect.after(self.failed_attempts, rng);
+            self.failed_attempts = self.failed_attempts.saturating_add(1);
+        }
+    }
+}

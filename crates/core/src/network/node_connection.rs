@@ -1,0 +1,364 @@
+//! [`NodeConnection`]: one connection to a broker with its history. Each concern has a type of its own. This one holds the state of the
+//! connection, and answers the questions that need several of them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use milena_protocol::{ApiKey, VersionRange};
+use rand::rngs::SmallRng;
+
+use super::channel::{Channel, InFlightRequest};
+use super::connection_setup::{Backoffs, ConnectionSetup};
+use super::handshake::{self, BrokerIdentity, ChannelSecurity, Handshake};
+use super::host_addresses::HostAddresses;
+use super::misrouting_detector::MisroutingDetector;
+use super::outage::{FailedAttempt, Outage, elapsed};
+use super::responsiveness::Responsiveness;
+use super::{ConnectionId, SizeController};
+use crate::authentication::AuthenticationFailure;
+use crate::cluster::Node;
+use crate::invariant::bug;
+use crate::time::Instant;
+
+/// A longer setup of a connection says more about the broker at that time than about the distance.
+const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
+
+/// The reason if a handshake waits too long for the SASL mechanism.
+pub(super) const NO_CREDENTIALS: &str = "the login still waits for its token, key or Kerberos ticket";
+
+/// The state of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionState {
+    /// There is no connection.
+    Disconnected,
+    /// The client is resolving the host name or opening the socket.
+    Connecting,
+    /// The socket is connected. The handshake is running: TLS, ApiVersions and the login.
+    CheckingApiVersions,
+    /// Requests can be sent.
+    Ready,
+}
+
+/// What the metadata says about the broker.
+#[derive(Debug)]
+pub(super) struct BrokerListing {
+    pub(super) node: Arc<Node>,
+    /// `host:port`, for messages.
+    pub(super) address: Arc<str>,
+    /// The broker that must be at the address. `None` if any broker is accepted.
+    pub(super) identity: Option<BrokerIdentity>,
+    /// Whether this is a coordinator that the metadata does not list.
+    pub(super) is_unlisted: bool,
+    /// Whether this is a bootstrap address that is no longer needed. It is used until a broker from the metadata is ready.
+    pub(super) is_retiring: bool,
+}
+
+/// What earlier connections have shown about the next handshake.
+#[derive(Debug, Default)]
+pub(super) struct HandshakeHints {
+    /// Whether to ask if the listener requires a login.
+    pub(super) may_require_sasl: bool,
+    /// The version of ApiVersions to start with. `None` for the newest one.
+    first_version: Option<i16>,
+}
+
+/// A connection to a node with its history.
+#[derive(Debug)]
+pub(super) struct NodeConnection {
+    pub(super) broker: BrokerListing,
+    pub(super) addresses: HostAddresses,
+    pub(super) state: ConnectionState,
+    pub(super) setup: ConnectionSetup,
+    pub(super) next_handshake: HandshakeHints,
+    /// The open connection, with its requests in flight.
+    pub(super) channel: Option<Channel>,
+    pub(super) responsiveness: Responsiveness,
+    pub(super) outage: Outage,
+    pub(super) sizes: SizeController,
+    /// Counts in the main lane, for all lanes.
+    pub(super) misrouting: MisroutingDetector,
+    /// Until this time, requests for any broker prefer the other nodes.
+    pub(super) deprioritized_until: Instant,
+}
+
+impl NodeConnection {
+    pub(super) fn new(node: Arc<Node>, sizes: SizeController) -> Self {
+        let address = node.to_string().into();
+        Self {
+            broker: BrokerListing { node, address, identity: None, is_unlisted: false, is_retiring: false },
+            addresses: HostAddresses::default(),
+            state: ConnectionState::Disconnected,
+            setup: ConnectionSetup::default(),
+            next_handshake: HandshakeHints::default(),
+            channel: None,
+            responsiveness: Responsiveness::default(),
+            outage: Outage::default(),
+            sizes,
+            misrouting: MisroutingDetector::default(),
+            deprioritized_until: Instant::ORIGIN,
+        }
+    }
+
+    /// Sets the broker that must be at the address. Failures from before a change of the cluster no longer count.
+    pub(super) fn set_identity(&mut self, identity: Option<BrokerIdentity>) {
+        if self.broker.identity.is_some() && self.broker.identity != identity {
+            self.addresses.other_clusters.clear();
+            self.setup.retry_at = Instant::ORIGIN;
+        }
+        self.broker.identity = identity;
+    }
+
+    pub(super) fn may_connect(&self, now: Instant) -> bool {
+        self.state == ConnectionState::Disconnected && now >= self.setup.retry_at && !self.broker.is_retiring
+    }
+
+    /// Whether the connection accepts requests.
+    pub(super) fn is_ready(&self, now: Instant) -> bool {
+        self.state == ConnectionState::Ready
+            && now >= self.responsiveness.throttled_until
+            && self
+                .channel
+                .as_ref()
+                .is_some_and(|channel| now < channel.renew_at && !channel.may_be_misrouted)
+    }
+
+    /// When to log in again. The requests in flight must end first.
+    pub(super) fn renew_at(&self) -> Instant {
+        let idle =
+            self.channel.as_ref().filter(|channel| channel.handshake.is_done() && self.in_flight() == 0);
+        idle.map_or(Instant::FAR_FUTURE, |channel| channel.renew_at)
+    }
+
+    /// When to close a connection that may lead to another broker. The requests in flight must end first.
+    pub(super) fn replace_at(&self) -> Instant {
+        match &self.channel {
+            Some(channel) if channel.may_be_misrouted && self.in_flight() == 0 => channel.last_used,
+            _ => Instant::FAR_FUTURE,
+        }
+    }
+
+    /// When the open connection was last used.
+    pub(super) fn last_used(&self) -> Instant {
+        self.channel.as_ref().map_or(Instant::ORIGIN, |channel| channel.last_used)
+    }
+
+    /// Whether the handshake waits for the SASL mechanism, and not for the broker.
+    pub(super) fn awaits_credentials(&self) -> bool {
+        self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| !channel.handshake.is_done())
+    }
+
+    /// Whether an attempt has recently failed, or the host does not answer the current one.
+    pub(super) fn has_failed_to_connect(&self) -> bool {
+        let is_silent = self.state == ConnectionState::Connecting
+            && self.responsiveness.unresponsive_since > Some(self.setup.started_at);
+        is_silent || self.outage.recent_failure.is_some()
+    }
+
+    /// The error of a recent attempt that has failed in the authentication, unless the next attempt has started.
+    pub(super) fn authentication_failure(&self) -> Option<AuthenticationFailure> {
+        match (&self.outage.recent_failure, self.state) {
+            (Some(FailedAttempt::AuthenticationFailed(failure)), ConnectionState::Disconnected) => {
+                Some(failure.clone())
+            }
+            _ => None,
+        }
+    }
+
+    /// The number of requests in flight.
+    pub(super) fn in_flight(&self) -> usize {
+        self.channel.as_ref().map_or(0, |channel| channel.in_flight.len())
+    }
+
+    /// The oldest request in flight.
+    pub(super) fn oldest(&self) -> Option<&InFlightRequest> {
+        self.channel.as_ref()?.in_flight.oldest()
+    }
+
+    /// The earliest timeout of the requests in flight.
+    pub(super) fn next_deadline(&self) -> Instant {
+        let deadline = self
+            .channel
+            .as_ref()
+            .and_then(|channel| channel.in_flight.next_deadline(self.responsiveness.moved_at));
+        deadline.unwrap_or(Instant::FAR_FUTURE)
+    }
+
+    /// The open connection, if it has this id.
+    pub(super) fn channel_mut(&mut self, connection: ConnectionId) -> Option<&mut Channel> {
+        self.channel.as_mut().filter(|channel| channel.id == connection)
+    }
+
+    /// The reason why the node is unavailable, with its address. `None` if it responds, or no connection is needed.
+    pub(super) fn unavailability(&self, now: Instant) -> Option<Arc<str>> {
+        let address = &self.broker.address;
+        if self.state == ConnectionState::Ready {
+            let oldest = self.oldest().filter(|_| self.responsiveness.is_unresponsive())?;
+            return Some(
+                format!("{address} has not responded for {:?}", elapsed(oldest.sent_at, now)).into(),
+            );
+        }
+        if let Some(cause) = self.outage.cause() {
+            return Some(Arc::clone(cause));
+        }
+        let waited = elapsed(self.outage.began_at()?, now);
+        Some(match self.state {
+            ConnectionState::Connecting if self.addresses.race.is_empty() => {
+                format!("cannot connect to {address}: no answer from DNS for {waited:?}").into()
+            }
+            ConnectionState::Connecting => {
+                format!("cannot connect to {address}: no answer to the connection request for {waited:?}")
+                    .into()
+            }
+            _ if self.awaits_credentials() => format!("cannot connect to {address}: {NO_CREDENTIALS}").into(),
+            _ => format!("{address} accepts connections, but has not answered on them for {waited:?}").into(),
+        })
+    }
+
+    /// Since when the connection could have received a response, but did not. `None` if no response is expected.
+    fn silent_since(&self) -> Option<Instant> {
+        let oldest = self.oldest().filter(|_| self.state == ConnectionState::Ready)?;
+        Some(self.responsiveness.silent_since(oldest))
+    }
+
+    /// When to look up the host's name again, because its open connection is silent. The host may have a new address.
+    pub(super) fn lookup_at(&self) -> Instant {
+        match (&self.channel, self.responsiveness.unresponsive_since) {
+            (Some(_), Some(since)) => since.max(self.addresses.next_lookup_at()),
+            _ => Instant::FAR_FUTURE,
+        }
+    }
+
+    /// When a silent connection may be given up. A new one would not respond earlier, and on a distant link the response may be on its way.
+    pub(super) fn abandon_at(&self) -> Instant {
+        self.silent_since()
+            .map_or(Instant::ORIGIN, |since| since + self.setup.duration.min(ABANDON_DELAY_MAX))
+    }
+
+    /// When the node counts as unresponsive if it stays silent. `None` if no response is expected, or the node is already unresponsive.
+    pub(super) fn unresponsive_at(&self, floor: Duration) -> Option<Instant> {
+        if self.responsiveness.is_unresponsive() {
+            return None;
+        }
+        match self.state {
+            ConnectionState::Disconnected => None,
+            ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
+                Some(self.setup.started_at + floor)
+            }
+            ConnectionState::Ready => {
+                let bound = self.responsiveness.silence_bound(floor).max(self.sizes.expected_transfer_time());
+                Some(self.silent_since()? + bound)
+            }
+        }
+    }
+}
+
+/// The events in the life of a connection, in their order.
+impl NodeConnection {
+    /// Starts an attempt to connect. Returns the next address, or `None` if the host's name must be looked up first.
+    pub(super) fn begin_attempt(
+        &mut self,
+        backoffs: &Backoffs,
+        rng: &mut SmallRng,
+        now: Instant,
+    ) -> Option<SocketAddr> {
+        if self.state != ConnectionState::Connecting {
+            self.state = ConnectionState::Connecting;
+            self.setup.started_at = now;
+            self.outage.begin(now);
+        }
+        self.setup.start_timeout(backoffs, rng, now);
+        self.addresses.race.next(now)
+    }
+
+    /// Uses a connected socket as the connection, and prepares its handshake. Returns the other sockets, which the caller closes.
+    pub(super) fn open_channel(
+        &mut self,
+        socket: ConnectionId,
+        security: &ChannelSecurity,
+        timeout: Duration,
+        now: Instant,
+    ) -> Vec<ConnectionId> {
+        let HandshakeHints { may_require_sasl, first_version } = self.next_handshake;
+        let first_version = first_version.unwrap_or_else(handshake::newest_version);
+        let handshake =
+            Handshake::new(first_version, self.broker.identity.clone(), security, may_require_sasl);
+        let (address, others) = self.addresses.race.won(socket);
+        self.addresses.connected = address;
+        self.channel = Some(Channel::new(socket, handshake, now));
+        self.state = ConnectionState::CheckingApiVersions;
+        self.setup.note_connected(now + timeout);
+        others
+    }
+
+    /// Handles a completed handshake, or a repeated login.
+    pub(super) fn note_ready(&mut self, now: Instant) {
+        let Some(channel) = &mut self.channel else { return bug!("a handshake has ended without a socket") };
+        // A repeated login must not keep an idle connection open.
+        if self.state != ConnectionState::Ready {
+            channel.last_used = now;
+            self.setup.duration = now - self.setup.started_at;
+        }
+        self.state = ConnectionState::Ready;
+        self.setup.note_ready();
+        self.outage.end();
+        self.addresses.other_clusters.clear();
+        self.responsiveness.throttle_until(now + channel.handshake.throttle());
+        let known = VersionRange::new(0, handshake::newest_version());
+        self.next_handshake.first_version = channel.handshake.versions().latest(ApiKey::ApiVersions, known);
+    }
+
+    /// Handles a response.
+    pub(super) fn note_response(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
+        self.sizes.on_round_trip(now - request.sent_at);
+        if request.measures_link() {
+            let started_at = (request.sent_at + self.sizes.round_trip()).max(self.responsiveness.answered_at);
+            self.sizes.on_produce_response(request.bytes, now - started_at);
+            self.responsiveness.note_progress(now);
+        }
+        self.responsiveness.note_response(request, floor, now);
+    }
+
+    /// Handles a throttle time. The broker does not read the requests in flight before its end (unhealthy_61).
+    pub(super) fn throttle(&mut self, time: Duration, now: Instant) {
+        self.responsiveness.throttle_until(now + time);
+        self.sizes.on_throttle(time);
+        if self.oldest().is_some_and(InFlightRequest::measures_link) {
+            self.responsiveness.note_progress(now + time);
+        }
+    }
+
+    /// Handles a connection that was closed by the broker. If that happened instead of an ApiVersions response, returns an explanation. The
+    /// next handshake then starts with version 0, because some brokers and proxies close the connection if they do not know the version.
+    pub(super) fn note_hang_up(&mut self, reason: &str, has_tls: bool) -> Option<String> {
+        if self.oldest()?.api == ApiKey::SaslAuthenticate {
+            return Some(format!(
+                "no response to the login ({reason}): some brokers refuse wrong credentials this way"
+            ));
+        }
+        let asked = self.oldest().filter(|oldest| oldest.api == ApiKey::ApiVersions)?.version;
+        self.next_handshake.first_version = if asked > 0 { Some(0) } else { None };
+        let tls = if has_tls { "with" } else { "without" };
+        Some(format!(
+            "no response to ApiVersions ({reason}): is this the listener of a Kafka broker {tls} TLS?"
+        ))
+    }
+
+    /// Handles the end of a connection or attempt. Returns the channel, if there was one.
+    pub(super) fn note_end(
+        &mut self,
+        is_wanted: bool,
+        backoffs: &Backoffs,
+        rng: &mut SmallRng,
+        now: Instant,
+    ) -> Option<Channel> {
+        if self.channel.is_some() {
+            self.addresses.note_end(is_wanted);
+        }
+        self.state = ConnectionState::Disconnected;
+        self.setup.note_end(is_wanted, backoffs, rng, now);
+        // The broker mutes only the old connection. If the quota is still exceeded, its next response says so.
+        self.responsiveness.throttled_until = self.responsiveness.throttled_until.min(now);
+        self.channel.take()
+    }
+}
