@@ -7,6 +7,8 @@ use std::time::Instant;
 use anyhow::{Result, anyhow};
 use milena_broker::CertificateAuthority;
 use milena_interop::RealKafka;
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
 use tempfile::TempDir;
 
 use crate::WORKSPACE;
@@ -25,6 +27,7 @@ pub struct Bench {
     files: TempDir,
     results: Results,
     columns: &'static [Column],
+    rng: SmallRng,
 }
 
 impl Bench {
@@ -35,6 +38,7 @@ impl Bench {
             files: tempfile::tempdir()?,
             results: Results::default(),
             columns: &[],
+            rng: rand::make_rng(),
         })
     }
 
@@ -80,7 +84,9 @@ impl Bench {
         added.inspect_err(|error| self.fail(&format!("{case}, {client}"), error)).is_ok()
     }
 
-    /// Runs the contestants in turns, each for its number of rounds or until it fails or is screened out. Every other round has the reverse order.
+    /// Runs the contestants in turns, each for its number of rounds or until it fails or is screened out.
+    ///
+    /// Each round has a random order. A run changes the page cache and the brokers' heaps, so a fixed order would favour some clients.
     pub fn in_turns(
         &mut self,
         case: &str,
@@ -88,14 +94,15 @@ impl Bench {
         mut run: impl FnMut(&Contestant) -> Result<Figures>,
     ) {
         eprintln!("{case}");
+        self.results.rows.push((case.to_owned(), contestants.iter().map(|one| one.name.clone()).collect()));
         let mut round = 0;
         while !contestants.is_empty() {
             round += 1;
+            contestants.shuffle(&mut self.rng);
             contestants
                 .retain(|one| self.add_outcome(case, &one.name, run(one)) && round < self.rounds(one.rounds));
             contestants
                 .retain(|one| !one.is_screened || is_contender(&self.results, self.columns, case, &one.name));
-            contestants.reverse();
         }
     }
 
@@ -159,19 +166,42 @@ fn origin() -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use anyhow::Context as _;
+    use rand::SeedableRng;
 
     use super::*;
 
+    fn sorted(letters: &str) -> String {
+        let mut letters: Vec<char> = letters.chars().collect();
+        letters.sort_unstable();
+        letters.into_iter().collect()
+    }
+
     #[test]
-    fn order_changes_and_a_failure_stops_only_its_client() -> Result<()> {
+    fn failure_stops_only_its_client() -> Result<()> {
         let (mut bench, mut order) = (Bench::new(false)?, String::new());
         bench.in_turns("case", Contestant::all(&Client::ALL[..4]), |one| {
             order.push_str(&one.name[..1]);
             (one.client != Client::Java).then(Figures::default).context("no JVM")
         });
-        assert_eq!(order, "mfjllfmmfl");
+        assert_eq!(sorted(&order), "fffjlllmmm");
         assert_eq!(bench.results.errors, ["case, java: no JVM"]);
+        Ok(())
+    }
+
+    #[test]
+    fn rounds_are_shuffled_but_the_rows_keep_their_order() -> Result<()> {
+        let (mut bench, mut order) = (Bench::new(false)?, Vec::new());
+        bench.rng = SmallRng::seed_from_u64(1);
+        let contestants = Client::ALL[..3].iter().map(|client| Contestant::new(*client, 100)).collect();
+        bench.in_turns("case", contestants, |one| {
+            order.push(one.name.clone());
+            Ok(Figures::default())
+        });
+        assert_eq!(order.chunks(3).collect::<BTreeSet<_>>().len(), 6, "each order of three clients");
+        assert_eq!(bench.results.clients("case"), ["milena", "franz-go", "java"]);
         Ok(())
     }
 
@@ -186,7 +216,7 @@ mod tests {
             figures.set("cpu_us_per_rec", [0.1, 1.0, 1.6, 1.4][at]);
             Ok(figures)
         });
-        assert_eq!(order, "mfjllfmmfl");
+        assert_eq!(sorted(&order), "fffjlllmmm");
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use crate::{summary, targets};
 const SETUP: &str = "
 ## Setup
 
-The clients run in turns against Apache Kafka 4.4.0, and share the machine's cores with it. The peers are franz-go 1.22, Java's client 4.4.0,
+The clients run in turns, in a random order, against Apache Kafka 4.4.0 after a warm-up, and share the machine's cores with it. The peers are franz-go 1.22, Java's client 4.4.0,
 librdkafka 2.16 through rdkafka 0.39, `confluent` (the crate confluent-kafka 1.0) and krafka 0.28. [The Rust clients](rust-clients.md) compares
 their features. Each run is a new process and includes its start, which costs Java and librdkafka most. The plot has the best row of each peer.
 

@@ -44,6 +44,9 @@ pub struct Results {
     pub origin: String,
     pub seconds: u64,
     pub errors: Vec<String>,
+    /// The cases whose clients have run in a random order, each with the order of its rows in a table.
+    #[serde(default)]
+    pub rows: Vec<(String, Vec<String>)>,
     /// In the order in which they ran.
     pub runs: Vec<Run>,
 }
@@ -69,7 +72,11 @@ impl Results {
     }
 
     pub fn clients(&self, case: &str) -> Vec<&str> {
-        distinct(self.runs.iter().filter(|run| run.case == case).map(|run| &*run.client))
+        let mut clients = distinct(self.runs.iter().filter(|run| run.case == case).map(|run| &*run.client));
+        if let Some((_, rows)) = self.rows.iter().find(|(of_case, _)| of_case == case) {
+            clients.sort_by_key(|client| rows.iter().position(|row| row == client));
+        }
+        clients
     }
 
     /// A figure of each round.

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
-use milena::consumer::OffsetReset;
 use milena::Consumer;
+use milena::consumer::OffsetReset;
 use milena_bench_programs::Usage;
 
 #[derive(Parser)]
