@@ -1,6 +1,7 @@
 //! Compares Milena with the best peer, cell by cell.
 
 use crate::results::{Column, Results, median, number, quantile};
+use crate::workload::ROUNDS;
 
 pub const CPU: &str = "cpu_us_per_rec";
 /// The figures that are compared.
@@ -21,6 +22,8 @@ pub struct Cell<'a> {
     pub spread: f64,
     /// Of the client with fewer runs.
     pub rounds: usize,
+    /// Whether both clients have had all rounds, and the peer was ahead in each of them.
+    is_peer_always_ahead: bool,
 }
 
 impl Cell<'_> {
@@ -30,9 +33,10 @@ impl Cell<'_> {
             || cost(key, self.theirs) < cost(key, self.ours) && number(self.ours) != number(self.theirs)
     }
 
-    /// Whether the peer is ahead by more than the spread.
+    /// Whether the peer is ahead in every round, or by more than the spread.
     pub fn is_lost(&self) -> bool {
-        self.is_peer_ahead() && (self.ours.is_nan() || (self.ours - self.theirs).abs() > self.spread)
+        let exceeds_spread = self.ours.is_nan() || (self.ours - self.theirs).abs() > self.spread;
+        self.is_peer_ahead() && (self.is_peer_always_ahead || exceeds_spread)
     }
 }
 
@@ -70,7 +74,20 @@ pub fn cells<'a>(results: &'a Results, columns: &[Column]) -> Vec<Cell<'a>> {
         let spread =
             runs.iter().map(|values| quantile(values, 1.0) - quantile(values, 0.0)).sum::<f64>() / 2.0;
         let rounds = runs[0].len().min(runs[1].len());
-        (rounds > 0).then(|| Cell { case, column, ours: median(&runs[0]), peer, theirs, spread, rounds })
+        let mut pairs = runs[0].iter().zip(&runs[1]);
+        let is_peer_always_ahead =
+            rounds >= ROUNDS && pairs.all(|(ours, theirs)| cost(column.0, *theirs) < cost(column.0, *ours));
+        let ours = median(&runs[0]);
+        (rounds > 0).then_some(Cell {
+            case,
+            column,
+            ours,
+            peer,
+            theirs,
+            spread,
+            rounds,
+            is_peer_always_ahead,
+        })
     };
     let mut cells = Vec::new();
     for case in results.cases() {

@@ -27,7 +27,7 @@ each figure. The records of each producer's run are read back and counted. The s
 const LOSSES: &str = "
 ## Where a peer is ahead
 
-**Bold** is ahead by more than the spread.
+**Bold** is ahead in every round, or by more than the spread.
 
 | case | figure | Milena | best peer | spread |
 |---|---|---:|---:|---:|
@@ -36,7 +36,7 @@ const LOSSES: &str = "
 const COMPARISON: &str = "
 ## Milena and the best peer
 
-Each case has the medians of Milena, and of the best peer for that figure. **Bold** is a peer that is ahead by more than the spread.
+Each case has the medians of Milena, and of the best peer for that figure. **Bold** is a peer that is ahead in every round, or by more than the spread.
 In the cases with `embedded` or `no group`, franz-go and confluent are the only peers.
 
 | case | figure | Milena | best peer | CPU µs/record: Milena | best peer |
@@ -264,7 +264,7 @@ mod tests {
         ])?;
         for part in [
             "needs 200 % of the CPU time of franz-go to produce",
-            "in 1 of 2 figures, and in 1 by more than the rounds' spread: *produce, 100 B* (CPU µs/record).",
+            "in 1 of 2 figures, and in 1 in every round or by more than the rounds' spread: *produce, 100 B* (CPU µs/record).",
             "| produce, 100 B | records/s | 30 | 15 (franz-go, runs: 2) | 0.100 | **0.050 (franz-go, runs: 2)** |",
             "| 2.25 (1.50 to 3) |",
             "CPU, × franz-go | ≤ 0.3 | 2 | **missed**: [profile](performance.md#produce)",
@@ -272,6 +272,14 @@ mod tests {
         ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
+        Ok(())
+    }
+
+    #[test]
+    fn peer_that_is_ahead_in_every_round_is_a_loss_whatever_the_spread() -> Result<()> {
+        let rounds = [10.0, 20.0, 30.0].map(|rate| [("milena", rate, 0.1), ("franz-go", rate + 1.0, 0.5)]);
+        let page = pages(rounds.as_flattened())?;
+        assert!(page.contains("| produce, 100 B | records/s | 20 | **21 (franz-go)** | 20 |"), "{page}");
         Ok(())
     }
 
@@ -284,7 +292,7 @@ mod tests {
             ("milena", 30.0, 0.1),
         ])?;
         for part in [
-            "in 1 of 2 figures, and in none by more",
+            "in 1 of 2 figures, and in none in every round or by more",
             "| produce, 100 B | records/s | 20 | 21 (franz-go, runs: 2) | 11 |",
             "by more than the spread | ≤ 0 | 0 | met",
             "CPU, × franz-go | ≤ 0.3 | 0.200 | met",

@@ -78,8 +78,10 @@ fn losses(saved: &Saved) -> String {
     };
     let cases: Vec<_> = distinct(lost.iter().map(|cell| cell.case)).into_iter().map(case).collect();
     let clearly = match lost.len() {
-        0 => "in none by more than the rounds' spread".to_owned(),
-        count => format!("in {count} by more than the rounds' spread: {}", cases.join("; ")),
+        0 => "in none in every round or by more than the rounds' spread".to_owned(),
+        count => {
+            format!("in {count} in every round or by more than the rounds' spread: {}", cases.join("; "))
+        }
     };
     format!(
         "**Losses:** [a peer is ahead](#where-a-peer-is-ahead) in {ahead} of {} figures, and {clearly}.",

@@ -107,7 +107,7 @@ impl List<'_> {
     }
 
     fn add_lost_cells(&mut self) {
-        const FIGURE: &str = "figures with a peer ahead by more than the spread";
+        const FIGURE: &str = "figures with a peer ahead in every round or by more than the spread";
         for (section, profile) in LOOPBACK {
             let (results, columns) = (self.saved.results(section), self.saved.columns(section));
             let cells = cells(results, columns);
