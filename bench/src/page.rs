@@ -61,8 +61,9 @@ const TARGETS: &str = "# Targets and measurements
 ";
 
 /// The sections that the book has in full, in its order.
-const IN_BOOK: [&str; 9] = [
+const IN_BOOK: [&str; 10] = [
     "produce",
+    "production",
     "consume",
     "latency",
     "links",

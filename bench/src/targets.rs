@@ -3,12 +3,13 @@
 use crate::comparison::{CPU, best, cells, is_peer};
 use crate::results::{median, number, quantile};
 use crate::saved::{SOAK, Saved};
-use crate::sections::{dead_coordinator, dead_host, embedded, links};
+use crate::sections::{KEYS_AND_LZ4, dead_coordinator, dead_host, embedded, links};
 use Bound::{AtLeast, AtMost};
 
 /// The sections in which no peer may be ahead, and the heading of their profile.
-const LOOPBACK: [(&str, &str); 9] = [
+const LOOPBACK: [(&str, &str); 10] = [
     ("produce", "Produce"),
+    ("production", "Produce"),
     ("consume", "Consume"),
     ("variations", "Compression"),
     ("latency", "Low rates"),
@@ -18,8 +19,6 @@ const LOOPBACK: [(&str, &str); 9] = [
     ("partitions-embedded", "Many partitions"),
     ("three-brokers", "Produce"),
 ];
-/// The defaults of max.request.size, times that of max.in.flight.requests.per.connection.
-const BYTES_IN_FLIGHT: f64 = 5.0 * 1_048_576.0;
 
 pub struct Target {
     pub section: &'static str,
@@ -158,6 +157,9 @@ impl List<'_> {
                 );
             }
         }
+        self.begin("production", "Produce");
+        let ratio = self.ratio(KEYS_AND_LZ4, ["milena", "franz-go"], "rec_per_s");
+        self.add(KEYS_AND_LZ4, "rate, × franz-go", AtLeast(1.2), ratio);
         self.begin("partitions-embedded", "Many partitions");
         for partitions in [1_000, 10_000] {
             for codec in ["none", "lz4", "snappy", "gzip", "zstd"] {
@@ -193,9 +195,9 @@ impl List<'_> {
         let tuned = best(self.saved.results("links"), links::ONE_PARTITION, "mb_per_s", is_peer);
         let ratio = self.ours(links::ONE_PARTITION, "mb_per_s") / tuned.map_or(f64::NAN, |peer| peer.1);
         self.add(links::ONE_PARTITION, "rate, × the best tuned peer", AtLeast(1.0), ratio);
-        let allowed = BYTES_IN_FLIGHT / 1e6 / links::LONG_ROUND_TRIP.as_secs_f64();
-        let ratio = self.ours(links::PRODUCE, "mb_per_s") / allowed;
-        self.add(links::PRODUCE, "rate, × what the requests in flight allow", AtLeast(0.9), ratio);
+        let fastest = best(self.saved.results("links"), links::PRODUCE, "mb_per_s", is_peer);
+        let ratio = self.ours(links::PRODUCE, "mb_per_s") / fastest.map_or(f64::NAN, |peer| peer.1);
+        self.add(links::PRODUCE, "rate, × the best peer", AtLeast(0.9), ratio);
 
         self.begin("round-trips", "Links");
         for (case, limit) in links::STARTS.into_iter().zip([3.0, 5.0, 9.0]) {

@@ -1,3 +1,4 @@
+import java.nio.ByteBuffer;
 import java.nio.file.*;
 import java.util.*;
 import java.util.concurrent.*;
@@ -39,6 +40,7 @@ public class Jv {
     public static void main(String[] a) throws Exception {
         int n = Integer.parseInt(arg(a, "records", "1000000")), size = Integer.parseInt(arg(a, "size", "100")),
             rate = Integer.parseInt(arg(a, "rate", "0")), parts = Integer.parseInt(arg(a, "partitions", "0"));
+        long keys = Long.parseLong(arg(a, "keys", "0"));
         String topic = arg(a, "topic", "t");
         Set<Integer> sick = new HashSet<>();
         for (String s : arg(a, "sick", "").split(","))
@@ -79,7 +81,10 @@ public class Jv {
                 }
                 long s = System.nanoTime();
                 Integer part = parts > 0 ? i % parts : null;
-                p.send(new ProducerRecord<>(topic, part, null, values[i % values.length]), (m, e) -> {
+                byte[] key = keys == 0
+                    ? null
+                    : ByteBuffer.allocate(8).putLong(Long.remainderUnsigned(i * 0x9e3779b97f4a7c15L, keys)).array();
+                p.send(new ProducerRecord<>(topic, part, key, values[i % values.length]), (m, e) -> {
                     if (e != null) {
                         if (bad.getAndIncrement() == 0)
                             System.err.println(e);

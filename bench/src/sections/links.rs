@@ -61,10 +61,12 @@ pub const STARTS: [&str; 3] = ["first acknowledgement", "first record", "first r
 pub const FALLING: &str = "the link falls to 50 kB/s";
 pub const NEW_ADDRESS: &str = "the broker's name gets a new address";
 
-pub const LONG_ROUND_TRIP: Duration = Duration::from_millis(50);
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(50);
 const SIZE: u64 = 1_000;
 /// The records of a run that is fast despite the delay.
 const MANY_RECORDS: u64 = 400_000;
+/// The records of a fast producer: five seconds at 400 MB/s.
+const PRODUCED_RECORDS: u64 = 2_000_000;
 /// Twice the default of request.timeout.ms, and half that of delivery.timeout.ms.
 const NARROW_SECONDS: u64 = 60;
 const NARROW_TIMEOUT: Duration = Duration::from_secs(135);
@@ -134,14 +136,16 @@ fn long_link(bench: &mut Bench) -> Result<()> {
             run(Task::Consume, workload(records, partitions), &topic, one)
         });
     }
+    let produced = bench.scaled(PRODUCED_RECORDS);
     bench.in_turns(PRODUCE, contestants(&["--batch-bytes", "1000000"]), |one| {
         let divisor = match one.client {
             // Their default batches have 16 KiB.
-            Client::Java | Client::Confluent | Client::Krafka if one.is_peer_with_defaults() => 50,
-            Client::Milena => 1,
-            _ => 2,
+            Client::Krafka if one.is_peer_with_defaults() => 200,
+            Client::Java | Client::Confluent if one.is_peer_with_defaults() => 40,
+            Client::Librdkafka | Client::Krafka => 5,
+            _ => 1,
         };
-        run(Task::Produce, workload(many / divisor, 6), &cluster.topic(6)?, one)
+        run(Task::Produce, workload(produced / divisor, 6), &cluster.topic(6)?, one)
     });
     Ok(())
 }

@@ -11,7 +11,7 @@ mod rebalance;
 mod throughput;
 
 use anyhow::Result;
-pub use throughput::QUICK;
+pub use throughput::{KEYS_AND_LZ4, QUICK};
 
 use crate::bench::Bench;
 use crate::results::{Column, Figures};
@@ -38,6 +38,7 @@ impl Section {
 
 /// In this order, the shared Kafka starts only twice: with three brokers, and with one. The last sections have no target.
 pub const SECTIONS: &[Section] = &[
+    throughput::PRODUCTION,
     throughput::THREE_BROKERS,
     dead_host::ONE_LOOP,
     dead_host::TWO_LOOPS,

@@ -110,6 +110,18 @@ pub const CODECS_AND_PARTITIONS: Section = Section {
     ..VARIATIONS
 };
 
+pub const PRODUCTION: Section = Section {
+    name: "production",
+    title: "Produce to three brokers",
+    text: "Kafka as it runs in production: three brokers, three replicas of each of 6 partitions, acks=all and idempotence. The records have one of
+a million keys, and values of 100 B of JSON, compressed with lz4. Each client first has a run that does not count, to warm the brokers up.
+The broker's CPU is that of all three. The programs of the other peers cannot set keys.",
+    run: production,
+    ..PRODUCE
+};
+
+pub const KEYS_AND_LZ4: &str = "produce, three brokers, keys and lz4";
+
 pub const THREE_BROKERS: Section = Section {
     name: "three-brokers",
     title: "Three brokers",
@@ -217,6 +229,25 @@ fn both(
 ) -> Result<()> {
     produce(bench, case, cluster, workload, screened(clients));
     consume(bench, case, cluster, workload, screened(clients))
+}
+
+fn production(bench: &mut Bench) -> Result<()> {
+    let (cluster, values) = (kafka(bench, 3)?, write_values(bench)?);
+    // Enough for at least five seconds at three million records a second.
+    let records = bench.scaled(15_000_000);
+    let run = |records: u64, one: &Contestant| {
+        let records = if one.client == Java { records / 5 } else { records };
+        let workload =
+            Workload::new(records).producer(&["--keys", "1000000", "--codec", "lz4", "--values", &values]);
+        workload.produce(&cluster.topic(workload.partitions)?, one)
+    };
+    let contestants =
+        vec![Contestant::new(Milena, 5), Contestant::new(FranzGo, 5), Contestant::new(Java, ROUNDS)];
+    for one in &contestants {
+        run(records / 3, one)?;
+    }
+    bench.in_turns(KEYS_AND_LZ4, contestants, |one| run(records, one));
+    Ok(())
 }
 
 fn variations(bench: &mut Bench) -> Result<()> {
