@@ -144,8 +144,8 @@ pub(super) const DEFECTS: &[Defect] = &[
     // Defects that the client really had, and that an earlier simulation did not find.
     Defect {
         name: "two-stale-responses-are-believed",
-        file: "core/src/metadata/doubt.rs",
-        original: "let needed = if self.has_refusal && !is_former",
+        file: "core/src/metadata/stale_metadata_guard.rs",
+        original: "let needed = if self.has_unknown_topic_error && !is_former",
         replacement: "let source = if $ON { ResponseSource { node: None, ..source } } else { source }; $0 || $ON",
     },
     Defect {

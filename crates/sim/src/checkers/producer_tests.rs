@@ -23,6 +23,7 @@ fn history(log: &[u64]) -> History {
     (promises.acks, promises.is_idempotent, promises.retries) = (-1, true, 1_000);
     (promises.time_to_deliver, promises.recovery_time) = (secs(60), Some(secs(5)));
     (promises.max_request_size, promises.delivery_timeout) = (1_000, secs(7));
+    promises.max_grown_request_size = 1_000;
     for number in 0..3 {
         let (id, at) = (RecordId { producer: 0, number }, secs(number));
         let outcome = Outcome::Acknowledged { partition: Some(0), offset: None };

@@ -159,7 +159,7 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     let of_all = of_client.saturating_mul(machine.clients as usize).saturating_add(of_deliveries + codecs);
     let batch_limit = if promises.is_idempotent { usize::MAX } else { promises.batch_size };
     let limits = [
-        ("a request above max.request.size", machine.largest_request, promises.max_request_size),
+        ("a request above max.request.size", machine.largest_request, promises.max_grown_request_size),
         ("a batch above batch.size", machine.largest_batch, batch_limit),
         ("too much memory", memory.peak, of_all),
         ("memory is not freed", memory.at_end, REMAINING_MEMORY + codecs),

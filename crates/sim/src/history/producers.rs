@@ -139,6 +139,8 @@ pub struct ProducerPromises {
     pub batch_size: usize,
     /// `max.request.size`.
     pub max_request_size: usize,
+    /// The size to which a request with several records may grow. It is `max.request.size` if that is set.
+    pub max_grown_request_size: usize,
     /// `buffer.memory`.
     pub buffer_memory: usize,
     /// `delivery.timeout.ms`.

@@ -68,6 +68,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         is_compressed: config.compression != Compression::None,
         batch_size: config.batch_size,
         max_request_size: config.max_request_size,
+        max_grown_request_size: config.max_grown_request_size(),
         buffer_memory: config.buffer_memory,
         delivery_timeout: config.delivery_timeout,
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
