@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::history::{ConsumerId, ConsumerState, Leader, Partition, Point, Step};
+use crate::history::{ConsumerId, ConsumerState, Partition, Point, Step};
 use crate::plan::{SIDE_TOPIC, TOPIC};
 use crate::sim::Sim;
 
@@ -48,20 +48,9 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
             busy.machine, busy.unfinished
         ));
     }
-    // A static leader that starts again gets no rebalance, and cannot see which partitions the last one has assigned. So, as in Java, it
-    // misses those that were added just before. Before KIP-814 it is even a follower, and misses the later ones too (KAFKA-13435).
-    let has_no_leader = sim.plan.swarm.choices().contains_key("versions/JoinGroup");
-    let is_missed = |(topic, number): Partition, end: &Option<Point>| {
-        let group = &history.group;
-        let is_own = |leader: &&Leader| {
-            Some(leader.topic_id) == end.map(|end| end.topic_id) && leader.partition == number
-        };
-        let created_at = history.leaders.iter().find(is_own).map_or(Duration::MAX, |leader| leader.at);
-        let mut assigned = group.assigned.iter().filter(|(_, (from, _))| *from >= created_at);
-        group.has_reused_assignment()
-            && (has_no_leader || created_at <= group.synced_at)
-            && !assigned.any(|((_, name, other, _), _)| (name.as_str(), *other) == (topic, number))
-    };
+    // Before KIP-814, a static leader that starts again is a follower. Then no member watches for new partitions (KAFKA-13435).
+    let has_no_leader =
+        history.group.has_reused_assignment() && sim.plan.swarm.choices().contains_key("versions/JoinGroup");
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()
@@ -72,11 +61,9 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
         let is_extra = partition.0 == SIDE_TOPIC
             && sim.plan.consumers.coordinator.is_none()
             && sim.plan.consumers.side_topic.is_some_and(|topic| partition.1 >= topic.partitions);
-        if owners.is_empty() && is_extra {
-            continue;
-        }
-        if owners.is_empty() && is_wanted && is_missed(*partition, end) {
-            sim.visit("excused: a static leader has missed a new partition");
+        if owners.is_empty()
+            && (is_extra || (has_no_leader && partition.0 == TOPIC && partition.1 >= sim.plan.partitions))
+        {
             continue;
         }
         if owners.len() != usize::from(is_wanted) {

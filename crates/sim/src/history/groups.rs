@@ -17,8 +17,6 @@ pub struct GroupHistory {
     pub unanswered_joins: BTreeMap<u32, usize>,
     /// The consumers that have got an assignment in the newest classic generation, by machine.
     pub synced: (i32, BTreeMap<u32, BTreeSet<ConsumerId>>),
-    /// When the last of them has got it.
-    pub synced_at: Duration,
 }
 
 impl GroupHistory {

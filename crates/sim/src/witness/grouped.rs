@@ -137,7 +137,6 @@ impl GroupWitness<'_> {
                     synced.clear();
                 }
                 synced.entry(self.client).or_default().extend(self.consumer);
-                self.history.group.synced_at = self.sim.now();
                 let version = decoder.i16("version").ok()?;
                 for topic in
                     ConsumerProtocolAssignment::decode(&mut decoder, version).ok()?.assigned_partitions

@@ -529,7 +529,8 @@ impl RequestManager<ConsumerState> for ClassicMembership {
             return self.handle_heartbeat(completion, turn);
         }
         if self.successor_check == SuccessorCheck::Describing(completion.token) {
-            if self.successor_check.handle_completion(completion, &self.lifecycle, turn) {
+            let topics = self.leader.as_ref().map_or(self.lifecycle.topics.names(), |leader| &leader.topics);
+            if self.successor_check.handle_completion(completion, topics, turn) {
                 self.rejoin.get_or_insert("a partition has no owner");
             }
             return;

@@ -3,9 +3,10 @@
 //! The new instance gets the assignment of the old one without a rebalance. But the old one may have been about to ask for one: in a
 //! cooperative rebalance, the leader withholds a partition until its owner has revoked it and joins again. Or the leader was away when a
 //! topic got more partitions. Neither the assignment nor the leader's list of members shows that, so the new instance describes the group.
-//! Kafka's consumer does not do this (consumer_97).
+//! A follower checks its own topics, and the leader those of all members. Kafka's consumer does not do this (consumer_97).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use milena_protocol::messages::DescribeGroupsRequest;
 use milena_protocol::messages::describe_groups_response::DescribedGroup;
@@ -50,11 +51,11 @@ impl SuccessorCheck {
         }
     }
 
-    /// Returns true if a partition of the subscribed topics has no owner, and no other member will ask for a rebalance.
+    /// Returns true if a partition of `topics` has no owner, and no other member will ask for a rebalance.
     pub(super) fn handle_completion(
         &mut self,
         completion: Completion,
-        lifecycle: &MemberLifecycle,
+        topics: &BTreeSet<Arc<str>>,
         turn: &mut ConsumerTurn<'_>,
     ) -> bool {
         let response = turn.client.decode::<DescribeGroupsRequest>(&completion, turn.now);
@@ -68,7 +69,7 @@ impl SuccessorCheck {
         else {
             return false;
         };
-        let topics = AssignableTopics::of(lifecycle.topics.names(), turn.client.metadata.cluster());
+        let topics = AssignableTopics::of(topics, turn.client.metadata.cluster());
         topics.partitions().any(|partition| !taken.contains(&partition))
     }
 }

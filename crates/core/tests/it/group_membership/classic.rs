@@ -1,5 +1,6 @@
 //! Rebalances of the classic protocol, and their callbacks.
 
+use milena_core::cluster::TopicPartition;
 use milena_protocol::messages::{HeartbeatRequest, OffsetCommitRequest, SyncGroupRequest};
 
 use super::*;
@@ -394,4 +395,25 @@ fn consumer_97_successor_joins_only_for_a_free_partition() {
         let successor = &world.members[1];
         assert_eq!((successor.harness.peer.count(ApiKey::DescribeGroups), successor.errors.len()), (1, 0));
     }
+}
+
+#[test]
+fn consumer_97_leading_successor_checks_the_topics_of_other_members() {
+    let set = [("group.instance.id", "i")];
+    let mut world = World::of_one(2, &set);
+    let other = world.add_unsubscribed(&[]);
+    for member in &mut world.members {
+        member.harness.peer.cluster.create("u", &[1]);
+    }
+    world.group().logs.extend([0, 1].map(|id| (TopicPartition::new("u", id), 0)));
+    world.members[other].subscribe(&["u"]);
+    world.run(secs(20));
+    assert_eq!(world.sizes(), [2, 1]);
+    world.kill(0);
+    world.add(&set);
+    for member in &mut world.members {
+        member.harness.peer.cluster.create("u", &[1, 1]);
+    }
+    world.run(secs(60));
+    assert_eq!(world.sizes(), [2, 2]);
 }

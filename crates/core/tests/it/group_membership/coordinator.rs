@@ -231,21 +231,21 @@ impl FakeGroup {
                 // A returning static member keeps its place without a rebalance.
                 let member = self.members.remove(&before).expect("just found");
                 let is_leader = self.leader == before;
-                let own = JoinGroupResponseMember {
+                self.members.insert(id.clone(), member);
+                let members = self.members.iter().map(|(id, member)| JoinGroupResponseMember {
                     member_id: id.clone(),
                     metadata: member.protocols[0].1.clone(),
                     ..Default::default()
-                };
+                });
                 let response = JoinGroupResponse {
                     skip_assignment: is_leader,
-                    members: is_leader.then_some(own).into_iter().collect(),
+                    members: if is_leader { members.collect() } else { Vec::new() },
                     generation_id: self.generation,
                     protocol_name: Some(self.protocol.clone()),
                     leader: if is_leader { id.clone() } else { self.leader.clone() },
-                    member_id: id.clone(),
+                    member_id: id,
                     ..Default::default()
                 };
-                self.members.insert(id, member);
                 return delayed.request.respond(&response);
             }
         } else if !self.pending.remove(&id) && !self.members.contains_key(&id) {
