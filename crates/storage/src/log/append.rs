@@ -333,22 +333,34 @@ impl Log {
     }
 
     /// Begins the verification of a transactional batch. An unknown producer must then start with `first_sequence`, or a lower one.
+    ///
+    /// # Errors
+    /// [`StorageError::InvalidProducerEpoch`] if the log knows a newer epoch. The append would notice that too, but by then the producer
+    /// may have expired, and the fenced batch would become a part of the producer's next transaction.
     pub fn begin_verification(
         &mut self,
         producer_id: i64,
         producer_epoch: i16,
         first_sequence: i32,
-    ) -> VerificationGuard {
+    ) -> Result<VerificationGuard> {
         self.producer_state.expect_sequence(producer_id, producer_epoch, first_sequence);
-        let needs_coordinator = self.producer_state.last_entry(producer_id).is_none_or(|entry| {
-            producer_epoch > entry.producer_epoch
-                || (producer_epoch == entry.producer_epoch && entry.current_txn_first_offset.is_none())
-        });
-        VerificationGuard {
+        let needs_coordinator = match self.producer_state.last_entry(producer_id) {
+            Some(entry) if producer_epoch < entry.producer_epoch => {
+                let current_epoch = entry.producer_epoch;
+                return Err(StorageError::InvalidProducerEpoch {
+                    producer_id,
+                    producer_epoch,
+                    current_epoch,
+                });
+            }
+            Some(entry) => producer_epoch > entry.producer_epoch || entry.current_txn_first_offset.is_none(),
+            None => true,
+        };
+        Ok(VerificationGuard {
             log_end_offset: self.log_end_offset(),
             truncations: self.truncations,
             needs_coordinator,
-        }
+        })
     }
 
     /// Checks the epochs of a batch, and that it fits the state of its producer's transaction.

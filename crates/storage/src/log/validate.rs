@@ -249,7 +249,7 @@ fn invalid<T>(reason: impl Into<String>) -> Result<T> {
 pub struct VerificationGuard {
     pub(super) log_end_offset: i64,
     pub(super) truncations: u64,
-    /// False if the log alone decides: the transaction is open in it, or the producer epoch is too old.
+    /// False if the log alone decides: the transaction is open in it.
     pub needs_coordinator: bool,
 }
 

@@ -87,12 +87,12 @@ fn read_committed(log: &Log) -> (Vec<i64>, Vec<i64>) {
 #[test]
 fn transactions_40_marker_voids_a_verification() {
     let mut log = log_of(&disk(), "a a+");
-    let guard = log.begin_verification(0, 0, 1);
+    let guard = log.begin_verification(0, 0, 1).unwrap();
     let check = Some(TransactionCheck::NoMarkerSince(guard));
     assert!(guard.needs_coordinator);
     play(&mut log, "b b-");
     assert_eq!(try_append(&mut log, data(0, 0, 1), check), Ok(()));
-    assert!(!log.begin_verification(0, 0, 2).needs_coordinator);
+    assert!(!log.begin_verification(0, 0, 2).unwrap().needs_coordinator);
     play(&mut log, "a-");
     assert_eq!(try_append(&mut log, data(0, 0, 2), check), Err(ErrorKind::InvalidTxnState));
 }
@@ -101,7 +101,7 @@ fn transactions_40_marker_voids_a_verification() {
 fn transactions_40_truncation_voids_a_verification() {
     let mut log = log_of(&disk(), "a a+ b b b");
     for end in [4, 3] {
-        let check = Some(TransactionCheck::NoMarkerSince(log.begin_verification(0, 0, 1)));
+        let check = Some(TransactionCheck::NoMarkerSince(log.begin_verification(0, 0, 1).unwrap()));
         log.truncate_to(end, NOW).unwrap();
         assert_eq!(try_append(&mut log, data(0, 0, 1), check), Err(ErrorKind::StaleVerification));
     }
@@ -111,25 +111,39 @@ fn transactions_40_truncation_voids_a_verification() {
 fn transactions_40_expired_marker_voids_a_verification() {
     for check in [TransactionCheck::NoMarkerSince, TransactionCheck::KnowsMarkersSince] {
         let mut log = log_of(&disk(), "b");
-        let guard = log.begin_verification(0, 0, 0);
+        let guard = log.begin_verification(0, 0, 0).unwrap();
         try_append(&mut log, marker(0, 1, false, 1), None).unwrap();
         log.remove_expired_producers(NOW + 2 * DAY);
         assert_eq!(
             try_append(&mut log, data(0, 0, 0), Some(check(guard))),
             Err(ErrorKind::StaleVerification)
         );
-        let guard = log.begin_verification(0, 1, 0);
+        let guard = log.begin_verification(0, 1, 0).unwrap();
         assert_eq!(try_append(&mut log, data(0, 1, 0), Some(check(guard))), Ok(()));
+    }
+}
+
+/// The producer can expire before the append, which then no longer knows the newer epoch.
+#[test]
+fn transactions_40_fenced_epoch_is_refused_before_the_append() {
+    for batch in [data(0, 1, 0), marker(0, 1, false, 0)] {
+        let mut log = open(&disk(), options(compacted()));
+        try_append(&mut log, batch, None).unwrap();
+        let refusal = log.begin_verification(0, 0, 1).map_err(|error| error.kind());
+        assert_eq!(refusal, Err(ErrorKind::InvalidProducerEpoch));
     }
 }
 
 #[test]
 fn only_a_new_transaction_needs_the_coordinator() {
-    for (is_open, expected) in [(true, [false, false, true]), (false, [false, true, true])] {
+    for (is_open, expected) in [(true, [false, true]), (false, [true, true])] {
         let mut log = open(&disk(), options(compacted()));
         try_append(&mut log, if is_open { data(0, 1, 0) } else { marker(0, 1, true, 0) }, None).unwrap();
-        assert_eq!([0, 1, 2].map(|epoch| log.begin_verification(0, epoch, 0).needs_coordinator), expected);
-        assert!(log.begin_verification(7, 0, 0).needs_coordinator, "an unknown producer");
+        assert_eq!(
+            [1, 2].map(|epoch| log.begin_verification(0, epoch, 0).unwrap().needs_coordinator),
+            expected
+        );
+        assert!(log.begin_verification(7, 0, 0).unwrap().needs_coordinator, "an unknown producer");
     }
 }
 
@@ -137,7 +151,7 @@ fn only_a_new_transaction_needs_the_coordinator() {
 fn later_batch_waits_for_an_unverified_first_one() {
     let mut log = open(&disk(), options(compacted()));
     for (producer, sequence) in [(0, 5), (1, 0), (0, 6)] {
-        log.begin_verification(producer, 0, sequence);
+        log.begin_verification(producer, 0, sequence).unwrap();
     }
     assert_eq!(try_append(&mut log, data(0, 0, 6), None), Err(ErrorKind::OutOfOrderSequence));
     assert_eq!([5, 6].map(|sequence| try_append(&mut log, data(0, 0, sequence), None)), [Ok(()); 2]);

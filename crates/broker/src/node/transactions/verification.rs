@@ -16,7 +16,7 @@ use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode, by_topic
 use crate::metadata_cache::TRANSACTION_STATE_TOPIC;
 use crate::network::BROKER_CLIENT_ID;
 use crate::node::context::BrokerContext;
-use crate::replica_manager::Partition;
+use crate::replica_manager::{Partition, error_code};
 
 const VERSION: i16 = 5;
 /// The markers of the previous transaction usually take about this long.
@@ -53,8 +53,9 @@ impl Verification<'_> {
             let first_sequence = if is_v2 { 0 } else { sequence };
             let guard = partition.with_leader_log(move |log| {
                 log.begin_verification(producer.id, producer.epoch, first_sequence)
+                    .map_err(|error| error_code(&error))
             });
-            let check = guard.await.map(|guard| {
+            let check = guard.await.flatten().map(|guard| {
                 if guard.needs_coordinator {
                     unverified.insert(partition.name().clone());
                 }
