@@ -108,11 +108,22 @@ impl FailedRecord<'_> {
             // Otherwise the client has caused this error itself, with wrong sequence numbers.
             (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
                 sent.has_response(code)
-                    && (!history.forgotten_during(sent).is_empty()
+                    && (self.was_producer_forgotten()
                         || history.has_lost(topic, failure.partition, queued.at, at))
             }
             (_, Some(code)) => sent.has_response(code),
         }
+    }
+
+    /// Whether a leader of the record's partition has reported, between the first attempt and the failure, that it lacks the producer.
+    fn was_producer_forgotten(&self) -> bool {
+        let Some(first) = self.sent.attempts.first() else { return false };
+        let logs =
+            self.history.archive.logs.iter().filter(|((_, partition), _)| *partition == first.partition);
+        logs.flat_map(|(_, log)| &log.forgotten_producers).any(|forgotten| {
+            (first.at..=self.at).contains(&forgotten.at)
+                && self.sent.attempts.iter().any(|attempt| attempt.producer_id == forgotten.producer_id)
+        })
     }
 
     /// Whether the record has failed with a piece of a batch that may have been written whole (accumulator_62).

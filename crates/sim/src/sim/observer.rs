@@ -111,15 +111,20 @@ pub(super) fn note_forgotten_producer(
     let is_original = |header: &&BatchHeader| {
         (header.producer_epoch, header.base_sequence) == (batch.producer_epoch, batch.base_sequence)
     };
+    let last_data =
+        own.iter().rposition(|header| !header.attributes.is_control()).or(own.len().checked_sub(1));
     // The batch that the leader has forgotten, and the producer's later ones.
-    let first = if knows_producer { own.iter().position(is_original) } else { own.len().checked_sub(1) };
+    let first = if knows_producer { own.iter().position(is_original) } else { last_data };
     let forgotten = first.map_or(&[][..], |first| &own[first..]);
     let now_ms = client_clock_ms(at + history.cluster.clock_skew_max);
     let expiration_ms =
         history.cluster.producer_id_expiration.map_or(i64::MAX, |time| time.as_millis() as i64);
     let is_removed =
         |header: &&BatchHeader| history.may_be_removed(topic_id, partition, header.last_offset(), at);
-    let cause = if forgotten.iter().any(|header| now_ms - header.max_timestamp >= expiration_ms) {
+    // The archive lacks batches above the high watermark. If this one is among them, the original has the same timestamps.
+    let uncommitted = (view.high_watermark < offset).then_some(batch);
+    let mut candidates = forgotten.iter().copied().chain(uncommitted);
+    let cause = if candidates.any(|header| now_ms - header.max_timestamp >= expiration_ms) {
         Excuse::ProducerExpired
     } else if forgotten.first().is_some_and(is_removed) {
         Excuse::ProducerBatchesRemoved

@@ -65,7 +65,12 @@ impl Partition {
         let Some((world, _)) = world::current() else { return };
         let Ok(batch) = BatchHeader::parse(&append.records) else { return };
         let producers = log.producer_state();
-        let entry = producers.last_entry(batch.producer_id);
+        // A marker brings an expired producer back, but without its sequence numbers.
+        let entry = producers.last_entry(batch.producer_id).filter(|entry| {
+            entry.producer_epoch != batch.producer_epoch
+                || entry.last_sequence() >= 0
+                || batch.base_sequence == 0
+        });
         let is_unknown = entry.is_none_or(|entry| {
             entry.producer_epoch == batch.producer_epoch
                 && batch.base_sequence <= entry.last_sequence()
