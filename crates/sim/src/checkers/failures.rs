@@ -170,13 +170,14 @@ impl FailedRecord<'_> {
         })
     }
 
-    /// Whether the topic was created again without the record's partition.
+    /// Whether the topic was created more than once, and at least once without the record's partition. A broker that lags behind can
+    /// still report that one.
     fn has_lost_its_partition(&self) -> bool {
-        let archive = &self.history.archive;
-        let lacks = |partition| {
-            archive.topic_ids(TOPIC).skip(1).any(|id| !archive.logs.contains_key(&(id, partition)))
-        };
-        self.failure.partition.is_some_and(lacks)
+        let History { archive, cluster, .. } = self.history;
+        let Some(partition) = self.failure.partition else { return false };
+        let still_lacks_it = |id| !archive.logs.contains_key(&(id, partition));
+        archive.topic_ids(TOPIC).count() > 1
+            && (cluster.added_partitions.contains(&partition) || archive.topic_ids(TOPIC).any(still_lacks_it))
     }
 
     /// The kind of the violation, if the cluster has worked for long enough to take the record.

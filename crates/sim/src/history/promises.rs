@@ -30,6 +30,8 @@ pub struct StoredLog {
 pub struct ClusterHistory {
     /// By topic name: all settings that it has had, with the defaults.
     pub log_configs: BTreeMap<String, Vec<LogConfig>>,
+    /// The partitions that were added to the main topic after its creation.
+    pub added_partitions: BTreeSet<i32>,
     /// When a broker's disk may have lost records.
     pub disk_losses: Vec<(Duration, i32)>,
     /// The brokers on which a part of a log was destroyed.

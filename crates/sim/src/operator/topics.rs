@@ -75,6 +75,7 @@ pub(crate) async fn add_partition(sim: &Sim) {
     }
     if let Some(topic_id) = sim.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id) {
         let mut history = sim.history();
+        history.cluster.added_partitions.insert(count - 1);
         if history.share.locked.keys().any(|(_, id, ..)| *id == topic_id) {
             history.share.added_partitions.insert((topic_id, count - 1));
         }
