@@ -4,6 +4,7 @@
 //!    its program, or on the wire.
 //! 2. A record does not fail at all if the cluster has worked for long enough, unless the record itself or its program is the cause.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use milena::{ErrorCode, ErrorKind};
@@ -18,6 +19,8 @@ use crate::history::{
 
 /// The time in which a healthy cluster acknowledges the largest burst.
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
+/// The longest pause between two acknowledgements of a leader that works through a backlog.
+const BUSY_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let all_conditions = Conditions::of_all(history);
@@ -207,7 +210,29 @@ impl FailedRecord<'_> {
         if self.failure.is_fatal && injected.any(|error| Some(error.code) == self.failure.code) {
             return Some(Excuse::InjectedError);
         }
+        if self.has_waited_behind_backlog(machine) {
+            return Some(Excuse::Backlog);
+        }
         self.has_lost_its_partition().then_some(Excuse::TopicRecreated)
+    }
+
+    /// Whether the record has timed out although the partition's leader acknowledged earlier batches of its producer without a pause,
+    /// ever since the record was sent or the cluster had recovered.
+    fn has_waited_behind_backlog(&self, machine: &ProducerHistory) -> bool {
+        let healed_at =
+            if machine.world.has_faults { self.history.healed_at + RECOVERY } else { Duration::ZERO };
+        let from = self.sent.at.max(healed_at).min(self.at);
+        let attempts = self.history.sent_by(self.id.producer).flat_map(|sent| &sent.attempts);
+        let acknowledged_at: BTreeSet<_> = attempts
+            .filter(|attempt| Some(attempt.partition) == self.failure.partition)
+            .filter_map(|attempt| attempt.response)
+            .filter(|(at, code)| code.is_ok() && (from..=self.at).contains(at))
+            .map(|(at, _)| at)
+            .collect();
+        let times: Vec<_> = [from].into_iter().chain(acknowledged_at).chain([self.at]).collect();
+        self.failure.kind == ErrorKind::Timeout
+            && from < self.at
+            && times.windows(2).all(|pair| pair[1] - pair[0] <= BUSY_PAUSE_MAX)
     }
 }
 

@@ -22,6 +22,8 @@ pub enum Excuse {
     CoordinatorMoved,
     /// A proxy or a broker has closed the connection because of the size of a request.
     RequestTooLarge,
+    /// The record has waited behind so many small batches that a healthy leader could not write them within delivery.timeout.ms.
+    Backlog,
     /// A batch with an unknown result was refused as too large, so it had to be split. A leader cannot say whether it has a piece.
     SplitInDoubt,
     /// The proxy has sent the client an error that no broker would send there.
