@@ -96,6 +96,11 @@ fn excuse(
     // request or a transaction that has timed out from a replaced producer.
     let needs_last_epoch = matches!(own.raised_from[..], [.., before, last] if before == last)
         || may_time_out_early(history, own);
+    let is_from_former_coordinator =
+        history.transactions.former_coordinator_refusals.iter().any(|(machine, refused_at, code)| {
+            (*machine, Some(*code)) == (own.machine, error.code())
+                && (last_sound_at(history, own, *at)..=*at).contains(refused_at)
+        });
     // The client has read a response to such an InitProducerId, but cannot know what the coordinator has done.
     let mut injected = history.injected_into(own.machine, last_sound_at(history, own, *at), *at);
     match (error.kind(), error.code()) {
@@ -114,6 +119,8 @@ fn excuse(
             Some(Excuse::CoordinatorMoved)
         }
         _ if !is_fence(found) => None,
+        // FindCoordinator has no epoch, so a client cannot tell that the answer to its lookup is outdated.
+        _ if is_from_former_coordinator => Some(Excuse::FormerCoordinator),
         _ if rules.has_old_init => Some(Excuse::OldBroker),
         _ if needs_last_epoch && history.has_moved(TRANSACTIONS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)

@@ -20,6 +20,8 @@ pub enum Excuse {
     GroupRecreated,
     /// A coordinator has moved, and the new one lacks what the old one had only in its memory.
     CoordinatorMoved,
+    /// A coordinator that did not know of its successor has refused the producer, and a lookup has named that broker.
+    FormerCoordinator,
     /// A proxy or a broker has closed the connection because of the size of a request.
     RequestTooLarge,
     /// The record has waited behind so many small batches that a healthy leader could not write them within delivery.timeout.ms.

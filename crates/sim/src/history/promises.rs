@@ -123,6 +123,17 @@ impl History {
         later.any(|leader| self.archive.topic_ids(topic).any(|id| id == leader.topic_id))
     }
 
+    /// Whether the broker has led a partition of the topic, and another broker has led it in a later epoch.
+    #[must_use]
+    pub fn was_replaced_as_leader(&self, topic: &str, broker: i32) -> bool {
+        self.archive.logs_of(topic).any(|(partition, _)| {
+            let mut leaders = self.leaders.iter().filter(|of| (of.topic_id, of.partition) == partition);
+            let newest = leaders.clone().max_by_key(|leader| leader.leader_epoch);
+            leaders.any(|leader| leader.broker == broker)
+                && newest.is_some_and(|newest| newest.broker != broker)
+        })
+    }
+
     /// The highest log start offset that a replica has had by this time.
     #[must_use]
     pub fn log_start_offset(&self, topic_id: Uuid, partition: i32, at: Duration) -> i64 {

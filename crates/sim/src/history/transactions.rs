@@ -103,6 +103,8 @@ pub struct TransactionRules {
 /// The transactions of a run.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionHistory {
+    /// The errors with which a coordinator has answered after it had lost its role, each with the client's machine and the time.
+    pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
     /// What the settings allow.
     pub rules: TransactionRules,
     /// Until this time, each `TransactSession` ends at once, as in a deployment of all instances.

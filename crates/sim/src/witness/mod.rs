@@ -15,12 +15,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
-    FetchRequest, FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
-    ShareAcknowledgeRequest, ShareFetchRequest,
+    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnResponse, FetchRequest, FetchResponse,
+    InitProducerIdRequest, ProduceRequest, ProduceResponse, ShareAcknowledgeRequest, ShareFetchRequest,
 };
-use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, decode_response_header};
+use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header};
 
-use crate::history::ConsumerId;
+use crate::history::{ConsumerId, History, TRANSACTIONS_TOPIC};
 use crate::sim::{Sim, Trigger};
 use acquired::AskedShareFetch;
 use fetched::{AskedFetch, FetchWitness};
@@ -47,6 +47,7 @@ enum Asked {
     Fetch(Option<ConsumerId>, AskedFetch),
     ShareFetch(AskedShareFetch),
     Init(AskedInit),
+    Transaction(ApiKey),
     Coordinator(Option<ConsumerId>, PendingGroupRequest),
 }
 
@@ -110,6 +111,10 @@ impl Witness {
                     .and_then(|request| AskedInit::new(&self.sim, head.client_id.as_deref(), &request))
                     .map(Asked::Init)
             }
+            Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
+                self.sim.trigger(Trigger::Request(api), self.broker(connection));
+                Some(Asked::Transaction(api))
+            }
             Some(api) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
@@ -141,6 +146,11 @@ impl Witness {
             Asked::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
                     produced::note_response(&carried, &response, self.sim.now(), &mut history);
+                    // A leader that still takes itself for the coordinator verifies batches with its own, outdated state.
+                    let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+                    for partition in partitions {
+                        self.note_refusal(*connection, partition.error_code, &mut history);
+                    }
                 }
             }
             Asked::ShareFetch(asked) => {
@@ -149,6 +159,11 @@ impl Witness {
                 }
             }
             Asked::Init(asked) => asked.note_response(&mut history),
+            Asked::Transaction(api) => {
+                if let Some(code) = transaction_error(api, version, frame) {
+                    self.note_refusal(*connection, code, &mut history);
+                }
+            }
             Asked::Fetch(consumer, asked) => {
                 if let Some(response) = decode::<FetchResponse>(ApiKey::Fetch, version, frame) {
                     let broker = self.brokers.get(connection).copied().unwrap_or(-1);
@@ -161,9 +176,32 @@ impl Witness {
         }
     }
 
+    /// Notes a permanent error if it comes from a broker that is no longer the coordinator of transactions.
+    fn note_refusal(&self, connection: ConnectionId, code: ErrorCode, history: &mut History) {
+        if !code.is_ok()
+            && !code.is_retriable()
+            && history.was_replaced_as_leader(TRANSACTIONS_TOPIC, self.broker(connection))
+        {
+            history.transactions.former_coordinator_refusals.push((self.client, self.sim.now(), code));
+        }
+    }
+
     fn broker(&self, connection: ConnectionId) -> i32 {
         self.brokers.get(&connection).copied().unwrap_or(-1)
     }
+}
+
+/// The error code in a response of a transaction's coordinator.
+fn transaction_error(api: ApiKey, version: i16, frame: &Bytes) -> Option<ErrorCode> {
+    Some(match api {
+        ApiKey::EndTxn => decode::<EndTxnResponse>(api, version, frame)?.error_code,
+        ApiKey::AddOffsetsToTxn => decode::<AddOffsetsToTxnResponse>(api, version, frame)?.error_code,
+        _ => {
+            let topics =
+                decode::<AddPartitionsToTxnResponse>(api, version, frame)?.results_by_topic_v3_and_below;
+            topics.first()?.results_by_partition.first()?.partition_error_code
+        }
+    })
 }
 
 fn decode<M: Message>(api: ApiKey, version: i16, frame: &Bytes) -> Option<M> {
