@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::markers::{Fate, Written, first_unknown, interrupted_attempts, written};
+use super::markers::{Fate, Written, first_unknown, in_two_topics, interrupted_attempts, written};
 use super::verdict::{Check, Verdict};
 use crate::history::{
     Excuse, History, OFFSETS_TOPIC, ProduceAttempt, ReadPass, RecordId, SendOutcome, TRANSACTIONS_TOPIC,
@@ -122,6 +122,7 @@ fn was_fenced(history: &History, attempt: &TransactionAttempt) -> bool {
 
 fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     let inputs = written(history, &[TOPIC, LEDGER]);
+    let ambiguous = in_two_topics(&inputs);
     // A record that was lost may be at the same offset again. Then the lost one counts, which comes last.
     let inputs: BTreeMap<_, _> = inputs.iter().map(|input| (input.id, input)).collect();
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
@@ -151,7 +152,9 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
                 format!("processed twice: {input:?} in transactions {other} and {}", record.attempt);
             verdict.judge(
                 Check::ExactlyOnce,
-                excuse.or(was_reset.then_some(Excuse::LostRecords)),
+                excuse
+                    .or(was_reset.then_some(Excuse::LostRecords))
+                    .or(ambiguous.contains(&input.id).then_some(Excuse::TopicRecreated)),
                 Some(violation),
             );
         }

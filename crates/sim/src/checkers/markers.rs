@@ -58,6 +58,15 @@ pub(super) fn written(history: &History, topics: &[&'static str]) -> Vec<Written
     all
 }
 
+/// The records that two topics with one name have at the same offset. A producer sends a record with an unknown result to the new topic
+/// too, and a program that reads it cannot say which copy it has.
+pub(super) fn in_two_topics(all: &[Written]) -> BTreeSet<InputId> {
+    let mut topics = BTreeMap::new();
+    let is_repeated =
+        |written: &&Written| *topics.entry(written.id).or_insert(written.topic_id) != written.topic_id;
+    all.iter().filter(is_repeated).map(|written| written.id).collect()
+}
+
 /// Reads the batches of one partition.
 struct LogReader<'a> {
     history: &'a History,

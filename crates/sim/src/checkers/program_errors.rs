@@ -125,6 +125,10 @@ fn excuse(
         _ if needs_last_epoch && history.has_moved(TRANSACTIONS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }
+        // The tombstone that shows the expiry of the transactional.id may be lost later.
+        (_, Some(ErrorCode::INVALID_PRODUCER_ID_MAPPING)) => {
+            history.lost_state(TRANSACTIONS_TOPIC, Duration::ZERO, Duration::MAX)
+        }
         // The coordinator gives out epochs again that the partitions have seen already.
         _ => history.lost_state(TRANSACTIONS_TOPIC, Duration::ZERO, *at),
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::markers::{Fate, Written, first_unknown, written};
+use super::markers::{Fate, Written, first_unknown, in_two_topics, written};
 use super::verdict::{Check, Verdict};
 use crate::history::{Excuse, History, QueuedRecord, SHARE_STATE_TOPIC, ShareRules};
 use crate::plan::{LEDGER, TOPIC};
@@ -17,8 +17,9 @@ const FETCH_WAIT_MAX: Duration = Duration::from_secs(6);
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let Some(rules) = history.share.rules else { return };
     verdict.violations.extend_from_slice(&history.share.unfounded);
-    let log: BTreeMap<_, _> =
-        written(history, &[TOPIC, LEDGER]).into_iter().map(|written| (written.id, written)).collect();
+    let all = written(history, &[TOPIC, LEDGER]);
+    let ambiguous = in_two_topics(&all);
+    let log: BTreeMap<_, _> = all.into_iter().map(|written| (written.id, written)).collect();
     for (id, record) in &history.share.records {
         let (kind, excuse) = match log.get(id) {
             None => (Some("delivered but not in the log"), None),
@@ -28,7 +29,11 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                 (Some("aborted record was delivered"), written.excuse())
             }
             Some(written) if record.confirmed_at.is_some() && record.fetched_at > record.confirmed_at => {
-                (Some("delivered after its commit"), lost_progress(history, written, record.delivered_at))
+                let other_copy = ambiguous.contains(id).then_some(Excuse::TopicRecreated);
+                (
+                    Some("delivered after its commit"),
+                    lost_progress(history, written, record.delivered_at).or(other_copy),
+                )
             }
             _ => ((record.delivery_count > rules.delivery_limit).then_some("delivered too often"), None),
         };
