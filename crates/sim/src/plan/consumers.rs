@@ -213,6 +213,16 @@ impl ConsumersPlan {
                 settings.set("metadata.max.age.ms", age);
                 recovery_time += Duration::from_millis(age.unsigned_abs());
             }
+            if !is_group && plan.habits.contains(&Habit::LooksUp) {
+                // A lookup of a deleted partition keeps the program from polling until it times out.
+                recovery_time += Duration::from_millis(
+                    settings
+                        .number("default.api.timeout.ms")
+                        .unwrap_or(60_000)
+                        .clamp(0, 60_000)
+                        .unsigned_abs(),
+                );
+            }
             recovery_time += machine.extreme.as_ref().map_or(Duration::ZERO, |_| EXTREME_RECOVERY);
             plan.recovery_time = plan.recovery_time.max(recovery_time);
             plan.machines.push(machine);
