@@ -213,6 +213,13 @@ impl ConsumersPlan {
                 settings.set("metadata.max.age.ms", age);
                 recovery_time += Duration::from_millis(age.unsigned_abs());
             }
+            if has_faults && swarm.has("wire/stale-metadata", 8) {
+                // A consumer that works asks for no metadata, and would never get one of the old responses.
+                settings.set(
+                    "metadata.max.age.ms",
+                    settings.number("metadata.max.age.ms").unwrap_or(500).min(500),
+                );
+            }
             if !is_group && plan.habits.contains(&Habit::LooksUp) {
                 // A lookup of a deleted partition keeps the program from polling until it times out.
                 recovery_time += Duration::from_millis(
