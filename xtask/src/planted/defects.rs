@@ -74,10 +74,10 @@ pub(super) const DEFECTS: &[Defect] = &[
         replacement: "delivery_timeout: config.delivery_timeout * (1 + u32::from($ON)),",
     },
     Defect {
-        name: "dead-leader-is-waited-for",
-        file: "core/src/producer/policy.rs",
-        original: "self.compatibility != Compatibility::Java",
-        replacement: "!$ON && $0",
+        name: "dead-host-is-waited-for",
+        file: "core/src/network/responsiveness.rs",
+        original: "self.response_times.bound(floor)",
+        replacement: "if $ON { Duration::from_secs(3_600) } else { $0 }",
     },
     // Transactions.
     Defect {
