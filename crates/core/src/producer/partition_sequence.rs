@@ -10,7 +10,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::ProduceError;
 use super::batch_state::{Action, BatchEvent};
 use super::completion::Outcome;
-use super::policy::Policy;
+use super::policy::{Guarantee, Policy};
 use super::producer_batch::{LeftBehind, ProducerBatch, ProducerIdentity, Sequence};
 use super::producer_state::ProducerState;
 use crate::metadata::Metadata;
@@ -42,6 +42,8 @@ pub(crate) struct PartitionSequence {
     pub(crate) is_probing: bool,
     /// The former topic that the current sequence belongs to, if the topic was created again.
     leaving: Option<Uuid>,
+    /// Whether a batch of this sequence was sent in a request without topic ids (Produce 12 or older).
+    pub(crate) was_sent_by_name: bool,
     /// The sequences of former topics. Outdated metadata may return to one of them.
     former_topics: Vec<(Uuid, ProducerIdentity, i32)>,
     /// Set if the broker may not have the batch with this `order`, which will not be sent again. The results of the following batches show
@@ -169,6 +171,10 @@ impl PartitionSequence {
     }
 
     /// Handles a partition whose topic was created again: the topic id changes from `left` to `id`, and the log is a new one (field_10).
+    ///
+    /// The sequence ends with its topic only if all of its batches were addressed to that topic's id. A request with the name reaches
+    /// whichever topic has the name, so the new log may have a batch before the producer has heard of the new id. With new sequence numbers,
+    /// that batch would be written again. So such a sequence goes on, as in Java: the new leader either knows it, or accepts any start.
     pub(crate) fn change_topic(
         &mut self,
         left: Uuid,
@@ -176,7 +182,9 @@ impl PartitionSequence {
         waiting: &mut VecDeque<ProducerBatch>,
         policy: Policy,
     ) {
-        if !left.is_zero() && self.identity.is_some() {
+        if self.was_sent_by_name && policy.guarantee == Guarantee::Idempotent {
+            self.is_probing = true;
+        } else if !left.is_zero() && self.identity.is_some() {
             self.leaving = self.leaving.or(Some(left));
             self.break_off();
         }
@@ -247,7 +255,7 @@ impl PartitionSequence {
             state.bump(identity);
         }
         (self.unresolved, self.leader_check) = (None, None);
-        self.next = 0;
+        (self.next, self.was_sent_by_name) = (0, false);
         for batch in &mut *waiting {
             batch.sequence = None;
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use foldhash::fast::FixedState;
 use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use milena_protocol::records::{BATCH_HEADER_LEN, Compression};
-use milena_protocol::{Message, VersionRange};
+use milena_protocol::{ApiKey, Message, VersionRange};
 
 use super::{InFlightProduce, ProducerTurn, Sender, SentTopic, Settings};
 use crate::config::Acks;
@@ -254,6 +254,9 @@ impl Sender {
             transaction.started_at.get_or_insert(turn.now);
             transaction.leaders.insert(node);
         }
+        let version =
+            turn.client.network.api_versions(node).and_then(|known| known.latest(ApiKey::Produce, versions));
+        let has_names = version.is_some_and(|version| version <= LAST_VERSION_WITH_NAMES);
         let request = ClientRequest {
             versions,
             expects_response: self.settings.acks != Acks::None,
@@ -278,6 +281,7 @@ impl Sender {
                 partition.requeue(batch);
                 continue;
             };
+            partition.sequence.was_sent_by_name |= has_names;
             partition.begin_attempt(batch, token, node, turn.now);
         }
         if let Some(token) = sent {

@@ -107,6 +107,20 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     test.settle();
 }
 
+/// Before Produce 13, a request reaches the new topic although the producer still knows only the id of the old one.
+#[test]
+fn field_10_batch_that_reached_the_new_topic_by_name_is_written_once() {
+    let mut test = Test::new(config(), 1, &[1]);
+    test.harness.peer.broker(1).max_versions.insert(ApiKey::Produce as i16, 12);
+    test.warm_up(1);
+    test.harness.peer.cluster.create("t", &[1]);
+    test.fault(Fault::WriteAndLose);
+    let sent = test.send_now(0, "a");
+    test.outcome(sent).expect("written");
+    assert_eq!(test.values(0), ["a"]);
+    test.settle();
+}
+
 #[test]
 fn field_10_outdated_topic_id_causes_no_duplicates() {
     let mut test = Test::warm(config(), 1, &[1]);
