@@ -92,6 +92,9 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             if violation.is_some() && !committed.contains_key(&index) {
                 excuse = excuse.or_else(|| reused_sequence(history, index));
             }
+            if matches!(kind, Some("committed by a zombie" | "committed but missing" | "partly visible")) {
+                excuse = excuse.or_else(|| forgotten_rival(history, attempt));
+            }
             verdict.judge(Check::Transactions, excuse, violation);
         }
     }
@@ -109,6 +112,20 @@ fn reused_sequence(history: &History, index: usize) -> Option<Excuse> {
         .flat_map(|sent| &sent.attempts)
         .filter(|other| identity(other) == identity(own));
     same.find_map(|earlier| history.lost_state(TRANSACTIONS_TOPIC, earlier.at, own.at))
+}
+
+/// The excuse for a transaction whose producer has had a rival with its transactional.id, and has outlived a loss of the coordinator's log.
+/// The coordinator may have forgotten that one has fenced the other, or have given both the same epoch.
+fn forgotten_rival(history: &History, attempt: &TransactionAttempt) -> Option<Excuse> {
+    let (own, until) = (&history.instances[attempt.instance], attempt.commit_called_at?);
+    let mut rivals = history.instances.iter().filter(|other| {
+        other.machine == own.machine
+            && other.name != own.name
+            && other.started_at <= until
+            && other.ended_at.is_none_or(|ended_at| ended_at > own.started_at)
+    });
+    rivals
+        .find_map(|rival| history.lost_state(TRANSACTIONS_TOPIC, own.started_at.min(rival.started_at), until))
 }
 
 /// Whether a later producer with the same transactional.id was built before the commit began.

@@ -30,10 +30,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             }
             Some(written) if record.confirmed_at.is_some() && record.fetched_at > record.confirmed_at => {
                 let other_copy = ambiguous.contains(id).then_some(Excuse::TopicRecreated);
-                (
-                    Some("delivered after its commit"),
-                    lost_progress(history, written, record.delivered_at).or(other_copy),
-                )
+                (Some("delivered after its commit"), lost_progress(history, written, record).or(other_copy))
             }
             _ => ((record.delivery_count > rules.delivery_limit).then_some("delivered too often"), None),
         };
@@ -48,11 +45,12 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// The excuse for a record whose state the group may have lost by this time. As in Kafka, that state has no leader epochs, so the group
+/// The excuse for a record whose state the group may have lost before its last delivery. As in Kafka, that state has no leader epochs, so the group
 /// also does not notice that a partition uses its offsets again.
-fn lost_progress(history: &History, written: &Written, at: Duration) -> Option<Excuse> {
-    let written_at =
-        history.committed_at(written.topic_id, written.id.partition, written.id.offset).unwrap_or_default();
+fn lost_progress(history: &History, written: &Written, record: &QueuedRecord) -> Option<Excuse> {
+    // If the record was lost later, the first time is that of its successor at this offset.
+    let committed_at = history.committed_at(written.topic_id, written.id.partition, written.id.offset);
+    let (written_at, at) = (committed_at.min(record.confirmed_at).unwrap_or_default(), record.delivered_at);
     let has_lost_records = history.has_lost(written.topic, Some(written.id.partition), written_at, at);
     written
         .excuse()
