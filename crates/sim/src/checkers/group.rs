@@ -31,15 +31,19 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
 }
 
 /// The excuse for two owners of a partition, of which the first got it at `from`, and both had it at `until`.
+///
+/// `shared_name` is the name of its topic, unless both are known to have the same topic id.
 fn excuse_two_owners(
     history: &History,
     from: Duration,
     until: Duration,
-    may_be_two_topics: bool,
+    shared_name: Option<&str>,
 ) -> Option<Excuse> {
     // With KIP-848, the partitions of a new topic do not wait for the owners of the deleted topic with that name. Callbacks have only
     // the name, and so have older commits.
-    if may_be_two_topics && history.was_deleted(until) && history.group.protocols.contains(&true) {
+    if shared_name.is_some_and(|topic| history.was_deleted(topic, until))
+        && history.group.protocols.contains(&true)
+    {
         return Some(Excuse::TopicRecreated);
     }
     // A coordinator that has lost its log uses generations again, and brings back members that were removed.
@@ -61,7 +65,7 @@ fn check_generations(history: &History, verdict: &mut Verdict) {
             );
             verdict.judge(
                 Check::Owners,
-                recreation.or(excuse_two_owners(history, from, until, false)),
+                recreation.or(excuse_two_owners(history, from, until, None)),
                 Some(violation),
             );
         }
@@ -105,7 +109,12 @@ fn check_commits(history: &History, verdict: &mut Verdict) {
                         } else {
                             event.at
                         };
-                        excuse_two_owners(history, events[*start].at, until, !is_same_topic)
+                        excuse_two_owners(
+                            history,
+                            events[*start].at,
+                            until,
+                            (!is_same_topic).then_some(event.partition.0),
+                        )
                     });
                     let violation = rival.map(|other| {
                         format!("two owners at a time: {event:?} has started before {:?}", events[other.id])
@@ -147,7 +156,7 @@ fn judge_start(
     }
     // No fault excuses an offset that no member has committed.
     let excuse = newest.filter(|_| point.offset < 0 || sources.count() > 0).and_then(|newest| {
-        let recreation = history.was_deleted(event.at).then_some(Excuse::TopicRecreated);
+        let recreation = history.was_deleted(event.partition.0, event.at).then_some(Excuse::TopicRecreated);
         history.lost_offset(event.partition, history.consumers.events[newest.id].at, event.at).or(recreation)
     });
     (excuse, Some(format!("wrong start: {event:?}")))
@@ -183,7 +192,7 @@ fn check_callbacks(history: &History, verdict: &mut Verdict) {
                     history,
                     events[ids.start.min(others.start)].at,
                     events[both.end].at,
-                    true,
+                    Some(partition.0),
                 );
                 let violation = format!(
                     "two owners in callbacks: {first:?} and {second:?} from {:?} on",

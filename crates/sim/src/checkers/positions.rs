@@ -109,7 +109,7 @@ impl<'a> Track<'a> {
     /// Follows an event. Returns what is wrong with it.
     fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
         self.evidence.add(id, &event.step);
-        self.is_recreated = self.history.was_deleted(event.at);
+        self.is_recreated = self.history.was_deleted(event.partition.0, event.at);
         match event.step {
             Step::Assigned(start) => {
                 self.has_listener = true;

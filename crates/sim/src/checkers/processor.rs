@@ -310,7 +310,7 @@ impl<'a> Model<'a> {
         let tenure = self.tenures.entry(event.partition).or_default();
         // An offset without a topic id may be that of a new topic. `positions` follows these.
         let is_of_topic = |work: &Work| {
-            !self.history.was_deleted(event.at)
+            !self.history.was_deleted(event.partition.0, event.at)
                 || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id
         };
         let passes = |work: &Work| work.point.offset < point.offset && !work.is_covered && is_of_topic(work);
@@ -431,7 +431,7 @@ impl<'a> Model<'a> {
             history.consumers.has_old_commits && consumer.setting("group.protocol") == Some("consumer");
         let is_disturbed = tenure.has_jumped
             || cannot_commit
-            || history.was_deleted(at)
+            || history.was_deleted(event.partition.0, at)
             || history.injected_into(consumer.machine, Duration::ZERO, at).next().is_some();
         let is_committed =
             |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);

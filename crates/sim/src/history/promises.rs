@@ -107,10 +107,11 @@ impl History {
         self.has_lost(topic, None, from, until).then_some(Excuse::LostCoordinatorState)
     }
 
-    /// Whether the topic was deleted by this time.
+    /// Whether a topic with this name was deleted by this time. The operator deletes only the main topic, and a wipe deletes all.
     #[must_use]
-    pub fn was_deleted(&self, at: Duration) -> bool {
-        self.deleted.values().chain(&self.cluster.wipes).any(|deleted_at| *deleted_at <= at)
+    pub fn was_deleted(&self, topic: &str, at: Duration) -> bool {
+        let deletions = self.deleted.values().filter(|_| topic == TOPIC);
+        deletions.chain(&self.cluster.wipes).any(|deleted_at| *deleted_at <= at)
     }
 
     /// Whether a partition of a topic has changed its leader or its epoch in this time.
