@@ -62,6 +62,12 @@ pub(super) const DEFECTS: &[Defect] = &[
         replacement: "$0 && !$ON",
     },
     Defect {
+        name: "headers-are-dropped",
+        file: "core/src/producer/partition_queue.rs",
+        original: "None => batch.builder.append(timestamp, key, value, headers),",
+        replacement: "None if $ON => batch.builder.append(timestamp, key, value, &headers[..0]), $0",
+    },
+    Defect {
         name: "records-expire-early",
         file: "core/src/producer/sender/mod.rs",
         original: "let timeout = self.settings.delivery_timeout;",
