@@ -55,7 +55,8 @@ fn found(settings: &[(&str, &str)], kept: &[u8], change: impl FnOnce(&mut Histor
     let batches = kept.iter().map(|offset| batch(*offset, 0)).collect();
     history.cluster.stored.push(StoredLog { broker: 1, view, batches });
     change(&mut history);
-    let violations = durability::check(&history).into_iter().chain(replicas::check(&history));
+    let violations =
+        super::Verdict::of(&history, &[durability::check]).into_iter().chain(replicas::check(&history));
     violations.map(|violation| violation.split_once(':').unwrap().0.to_owned()).collect()
 }
 

@@ -4,13 +4,15 @@
 //! - Without unclean elections, no leader lacks a record that the disk of another replica has.
 //! - Retention removes only records that are due.
 
+use milena_protocol::records::RecordBatch;
+
+use super::verdict::{Check, Verdict};
 use crate::history::{
-    ArchivedLog, ClusterHistory, History, Removal, SHARE_STATE_TOPIC, ThinCommit, records_of,
+    ArchivedLog, ClusterHistory, Excuse, History, Removal, SHARE_STATE_TOPIC, ThinCommit, records_of,
 };
 use crate::sim::client_clock_ms;
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = Vec::new();
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for ((_, partition), log) in &history.archive.logs {
         let thin = log.thin_commits.first().map(|ThinCommit { at, offset, copies, required }| {
             (
@@ -19,16 +21,19 @@ pub(super) fn check(history: &History) -> Vec<String> {
             )
         });
         // The share coordinator deletes its old records itself.
-        let removal = check_removals(log, &history.cluster).filter(|_| log.topic != SHARE_STATE_TOPIC);
+        let removal = if log.topic == SHARE_STATE_TOPIC {
+            None
+        } else {
+            check_removals(log, &history.cluster, verdict)
+        };
         let found = [thin, check_loss(log, &history.cluster), removal];
-        violations.extend(
+        verdict.violations.extend(
             found
                 .into_iter()
                 .flatten()
                 .map(|(kind, what)| format!("{kind}: {}-{partition} {what}", log.topic)),
         );
     }
-    violations
 }
 
 type Violation = Option<(&'static str, String)>;
@@ -52,17 +57,22 @@ fn check_loss(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
     Some(("incomplete leader", format!("{what}, although b{holder} has all records below {end}")))
 }
 
-fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
+fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Verdict) -> Violation {
     let deleting = cluster.configs_of(&log.topic).filter(|config| config.cleanup_policy.delete);
     let retention_ms = deleting.clone().map(|config| config.retention_ms).filter(|ms| *ms >= 0).min();
     let retention_bytes = deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
+    let lost = || log.losses.iter().flat_map(|loss| &loss.batches).map(RecordBatch::header);
     let mut from = 0;
     for Removal { at, broker, start_offset, remaining_bytes } in log.removals.iter().copied() {
         let range = std::mem::replace(&mut from, start_offset).max(log.deletable_below)..start_offset;
-        if !log.losses.is_empty() || cluster.damaged_brokers.contains(&broker) {
-            continue;
-        }
-        if start_offset > log.end_offset {
+        let is_damaged = cluster.damaged_brokers.contains(&broker)
+            && cluster.disk_losses.iter().any(|(lost_at, of)| *of == broker && *lost_at <= at);
+        // The archive may have other records at these offsets than the replica had.
+        let is_used_twice =
+            |offset| lost().any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset));
+        if !is_damaged
+            && start_offset > lost().map(|batch| batch.next_offset()).fold(log.end_offset, i64::max)
+        {
             return Some((
                 "removed too early",
                 format!("starts at {start_offset}, behind the committed records"),
@@ -80,7 +90,9 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
             let is_due = retention_ms.is_some_and(|limit| age_ms > limit)
                 || retention_bytes.is_some_and(|limit| newer_bytes >= limit)
                 || (offset..batch.header().next_offset()).all(|offset| log.may_be_compacted(offset, at));
-            if !is_due {
+            let excuse = (is_damaged || is_used_twice(offset)).then_some(Excuse::LostRecords);
+            records_of(batch).for_each(|_| verdict.judge(Check::Retention, excuse, None));
+            if !is_due && excuse.is_none() {
                 let what = format!(
                     "lacks {offset} on b{broker} at {at:?}: {age_ms} ms old, before {newer_bytes} bytes"
                 );

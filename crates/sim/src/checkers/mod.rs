@@ -40,7 +40,9 @@ use crate::history::{Excuse, History};
 /// A checker that counts what it judges and excuses.
 type Checker = fn(&History, &mut Verdict);
 
-const CHECKERS: [Checker; 10] = [
+const CHECKERS: [Checker; 12] = [
+    durability::check,
+    processor::check,
     acknowledged::check,
     order::check,
     content::check,
@@ -57,9 +59,7 @@ const CHECKERS: [Checker; 10] = [
 #[must_use]
 pub fn check(history: &mut History) -> Verdict {
     let mut violations = std::mem::take(&mut history.broken);
-    violations.extend(durability::check(history));
     violations.extend(consumed::check(history));
-    violations.extend(processor::check(history));
     violations.extend(high_watermark::check(history));
     violations.extend(leaders::check(history));
     violations.extend(incarnations::check(history));

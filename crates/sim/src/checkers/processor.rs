@@ -8,8 +8,9 @@ use std::time::Duration;
 use milena::processor::Order;
 use milena::record::RecordHeader;
 
+use super::verdict::{Check, Verdict};
 use crate::history::{
-    CallEnd, CommitResponse, ConsumerEvent, DEAD_LETTER_TOPIC, EventId, History, Partition, Point,
+    CallEnd, CommitResponse, ConsumerEvent, DEAD_LETTER_TOPIC, EventId, Excuse, History, Partition, Point,
     ProcessorRules, Step, WorkMetrics, WorkStep, record_hash, records_of,
 };
 use crate::sim::client_clock_ms;
@@ -19,22 +20,21 @@ const SLACK: Duration = Duration::from_millis(10);
 const SHUTDOWN_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const ADDED_HEADERS: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.count", "message"];
 
-pub(super) fn check(history: &History) -> Vec<String> {
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let letters = dead_letters(history);
-    let (mut models, mut violations) = (BTreeMap::new(), Vec::new());
+    let mut models = BTreeMap::new();
     for (id, event) in history.consumers.events.iter().enumerate() {
         let consumer = &history.consumers.consumers[event.consumer.0];
         let Some(rules) = consumer.processor else { continue };
         let model = models.entry(event.consumer).or_insert_with(|| Model::new(history, &letters, rules));
         // One error causes many others.
         if !model.has_violation
-            && let Err(what) = model.apply(id, event)
+            && let Err(what) = model.apply(id, event, verdict)
         {
             model.has_violation = true;
-            violations.push(format!("{what}: c{} {event:?}", consumer.machine));
+            verdict.violations.push(format!("{what}: c{} {event:?}", consumer.machine));
         }
     }
-    violations
 }
 
 /// The timestamps of the dead letters that the cluster has stored, by the hash of their records and the first values of their added headers.
@@ -191,7 +191,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    fn apply(&mut self, id: EventId, event: &ConsumerEvent) -> Judgement {
+    fn apply(&mut self, id: EventId, event: &ConsumerEvent, verdict: &mut Verdict) -> Judgement {
         let &ConsumerEvent { at, partition, ref step, .. } = event;
         let tenure = self.tenures.entry(partition).or_default();
         match *step {
@@ -209,8 +209,8 @@ impl<'a> Model<'a> {
                 tenure.has_jumped |=
                     self.history.has_lost(partition.0, Some(partition.1), Duration::ZERO, at);
             }
-            Step::Commit(point, response) => return self.commit(event, point, response),
-            Step::Released(_) => return self.release(id, event),
+            Step::Commit(point, response) => return self.commit(event, point, response, verdict),
+            Step::Released(_) => return self.release(id, event, verdict),
             Step::Work(WorkStep::Measured(metrics)) => return self.check_metrics(metrics, at),
             Step::Work(step) => {
                 self.check_idle_time(at)?;
@@ -306,15 +306,23 @@ impl<'a> Model<'a> {
         Ok((tenure, index))
     }
 
-    fn commit(&mut self, event: &ConsumerEvent, point: Point, response: CommitResponse) -> Judgement {
+    fn commit(
+        &mut self,
+        event: &ConsumerEvent,
+        point: Point,
+        response: CommitResponse,
+        verdict: &mut Verdict,
+    ) -> Judgement {
         let tenure = self.tenures.entry(event.partition).or_default();
         // An offset without a topic id may be that of a new topic. `positions` follows these.
         let is_of_topic = |work: &Work| {
             !self.history.was_deleted(event.partition.0, event.at)
                 || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id
         };
-        let passes = |work: &Work| work.point.offset < point.offset && !work.is_covered && is_of_topic(work);
-        ensure(!tenure.unfinished().any(passes), "committed past an unfinished record")?;
+        let passed = |work: &&Work| work.point.offset < point.offset && !work.is_covered;
+        ensure(!tenure.unfinished().filter(passed).any(is_of_topic), "committed past an unfinished record")?;
+        let excuse = tenure.unfinished().find(passed).map(|_| Excuse::TopicRecreated);
+        verdict.judge(Check::Processors, excuse, None);
         tenure.covered_until = tenure.covered_until.max(point.offset);
         if let CommitResponse::Accepted(before) = response {
             tenure.accepted.push((point.offset, before));
@@ -403,7 +411,7 @@ impl<'a> Model<'a> {
         ensure(is_stored, "the dead letter is missing, or has wrong content")
     }
 
-    fn release(&mut self, id: EventId, event: &ConsumerEvent) -> Judgement {
+    fn release(&mut self, id: EventId, event: &ConsumerEvent, verdict: &mut Verdict) -> Judgement {
         let (history, rules, at) = (self.history, self.rules, event.at);
         let tenure = self.tenures.entry(event.partition).or_default();
         tenure.is_released = true;
@@ -429,17 +437,27 @@ impl<'a> Model<'a> {
         // A member with KIP-848 needs version 9 of OffsetCommit. `positions` checks that error.
         let cannot_commit =
             history.consumers.has_old_commits && consumer.setting("group.protocol") == Some("consumer");
-        let is_disturbed = tenure.has_jumped
-            || cannot_commit
-            || history.was_deleted(event.partition.0, at)
-            || history.injected_into(consumer.machine, Duration::ZERO, at).next().is_some();
         let is_committed =
             |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);
         let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;
-        ensure(
-            is_disturbed || has_waited || tenure.finished_until.is_none_or(is_committed),
-            "released a partition without its commit",
-        )
+        // After a seek or a reset, the position to commit is no longer that of the finished records.
+        if tenure.has_jumped || has_waited || tenure.finished_until.is_none_or(is_committed) {
+            verdict.judge(Check::Processors, None, None);
+            return Ok(());
+        }
+        // A permanent error may have ended the member at any time. Any other error counts only during the drain.
+        let mut injected = history.injected_into(consumer.machine, Duration::ZERO, at);
+        let excuse = if cannot_commit {
+            Excuse::OldBroker
+        } else if history.was_deleted(event.partition.0, at) {
+            Excuse::TopicRecreated
+        } else if injected.any(|error| !error.code.is_retriable() || error.at >= since) {
+            Excuse::InjectedError
+        } else {
+            return Err("released a partition without its commit");
+        };
+        verdict.judge(Check::Processors, Some(excuse), None);
+        Ok(())
     }
 
     /// Checks that no record could have started since the last step. After a fault, the consumer may hold its records back.

@@ -45,7 +45,9 @@ fn mistake(is_healthy: bool, steps: &[(u64, Step)]) -> Option<String> {
     for (millis, step) in start.map(|step| (0, step)).chain(steps.iter().cloned()) {
         history.consumers.push(Duration::from_millis(millis), ConsumerId(0), ("orders", 0), step);
     }
-    processor::check(&history).pop().and_then(|violation| Some(violation.split_once(':')?.0.to_owned()))
+    super::Verdict::of(&history, &[processor::check])
+        .pop()
+        .and_then(|violation| Some(violation.split_once(':')?.0.to_owned()))
 }
 
 #[test]

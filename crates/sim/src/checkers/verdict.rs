@@ -30,6 +30,10 @@ pub(crate) enum Check {
     Commits,
     /// An assigned partition has only one owner.
     Owners,
+    /// A processor commits no unfinished record, and commits the finished ones before it gives up a partition.
+    Processors,
+    /// Retention removes only records that are due.
+    Retention,
     /// A record has the result that its transaction's program was told.
     Transactions,
     /// An input has at most one result, and is not passed without one.
