@@ -83,8 +83,12 @@ impl FailedRecord<'_> {
             };
             records[other.order as usize].attempt == attempt && !is_gap(failure)
         });
+        let attempts = &self.history.transactions.attempts;
+        let has_gone_on =
+            attempts.iter().any(|later| later.instance == queued.client as usize && later.began_at > self.at);
         self.failure.is_fatal
-            || matches!(self.failure.kind, ErrorKind::Aborted | ErrorKind::Closed)
+            || (self.failure.kind == ErrorKind::Aborted && attempts[attempt].is_committed != Some(true))
+            || (self.failure.kind == ErrorKind::Closed && !has_gone_on)
             || (is_gap(self.failure) && follows_failure)
             || self.has_reason(queued, topic, instance.retries, instance.delivery_timeout)
     }
