@@ -327,7 +327,7 @@ impl<'a> Track<'a> {
             && self.consumer.setting("group.instance.id").is_some();
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
         // A former coordinator that is cut off may still have an earlier id.
-        if is_fenced && self.history.has_moved(OFFSETS_TOPIC, Duration::ZERO, event.at) {
+        if is_fenced && self.history.has_moved(OFFSETS_TOPIC, self.consumer.started_at, event.at) {
             Some(Excuse::CoordinatorMoved)
         } else if self.history.consumers.has_old_brokers
             && matches!(event.step, Step::Failed(ErrorKind::Unsupported, ..))

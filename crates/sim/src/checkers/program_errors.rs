@@ -115,13 +115,12 @@ fn excuse(
         }
         (ErrorKind::Unsupported, _) if rules.has_old_brokers => Some(Excuse::OldBroker),
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, Duration::ZERO, *at) => {
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }
         _ if !is_fence(found) => None,
         // FindCoordinator has no epoch, so a client cannot tell that the answer to its lookup is outdated.
         _ if is_from_former_coordinator => Some(Excuse::FormerCoordinator),
-        _ if rules.has_old_init => Some(Excuse::OldBroker),
         _ if needs_last_epoch && history.has_moved(TRANSACTIONS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }

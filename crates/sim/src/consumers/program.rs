@@ -61,6 +61,7 @@ impl Program {
         settings.set("client.id", id.client_id());
         consumers.push(ConsumerState {
             machine,
+            started_at: sim.now(),
             settings: settings.iter().map(|(name, value)| (name, value.to_owned())).collect(),
             is_extreme: extreme.is_some(),
             topics: plan.topics.to_vec(),

@@ -185,6 +185,8 @@ pub struct Owned {
 pub struct ConsumerState {
     /// Its machine.
     pub machine: u32,
+    /// When it started.
+    pub started_at: Duration,
     /// Its settings.
     pub settings: BTreeMap<&'static str, String>,
     /// Whether a setting may keep it from all progress.

@@ -94,8 +94,6 @@ pub struct TransactionRules {
     pub has_v2: bool,
     /// Whether brokers offer only older versions of some APIs until the faults are healed.
     pub has_old_brokers: bool,
-    /// Whether their InitProducerId may be too old to raise an epoch (KIP-360).
-    pub has_old_init: bool,
     /// Whether leaders may append a transactional batch without asking the coordinator.
     pub lacks_verification: bool,
 }

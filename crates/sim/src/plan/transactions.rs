@@ -191,7 +191,6 @@ impl TransactionPlan {
             starts_at_beginning: reset == Some("earliest"),
             has_v2: self.broker.get("transaction.version").is_none(),
             has_old_brokers: swarm.choices().contains_key("versions"),
-            has_old_init: swarm.choices().contains_key("versions/InitProducerId"),
             lacks_verification: self.broker.get("transaction.partition.verification.enable") == Some("false"),
         }
     }
