@@ -224,7 +224,7 @@ impl PartitionSequence {
             let Some(place) = batch.left_behind.iter().position(|left| left.topic_id == id) else { continue };
             let left = batch.left_behind.remove(place);
             batch.sequence = Some(left.sequence);
-            batch.attempted_epoch = left.attempted_epoch;
+            (batch.attempted_topic, batch.attempted_epoch) = (id, left.attempted_epoch);
             batch.apply(BatchEvent::TopicRestored(left.state), policy);
         }
     }

@@ -220,10 +220,13 @@ impl PartitionState {
     }
 
     /// Whether the known leader epoch is older than the one that the next batch was already sent to. Then the metadata is outdated: the
-    /// former leader would only report a gap.
+    /// former leader would only report a gap. A topic that was created again starts at epoch 0, so only epochs of one topic are compared.
     pub(crate) fn has_stale_leader_epoch(&self) -> bool {
         self.next_waiting().is_some_and(|(_, first)| {
-            first.is_in_doubt() && self.leader_epoch.is_some() && self.leader_epoch < first.attempted_epoch
+            first.is_in_doubt()
+                && first.attempted_topic == self.topic_id
+                && self.leader_epoch.is_some()
+                && self.leader_epoch < first.attempted_epoch
         })
     }
 

@@ -58,7 +58,7 @@ impl PartitionState {
     ) {
         batch.attempts = batch.attempts.saturating_add(1);
         batch.completion().note_sent();
-        batch.attempted_epoch = self.leader_epoch;
+        (batch.attempted_topic, batch.attempted_epoch) = (self.topic_id, self.leader_epoch);
         self.sequence.is_probing |= self.in_flight.is_empty() && !self.sequence.is_known_to(node, now);
         self.in_flight.push_back(InFlightBatch { token, node, topic_id: self.topic_id, batch });
     }

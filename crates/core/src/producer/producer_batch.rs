@@ -63,6 +63,8 @@ pub(crate) struct ProducerBatch {
     pub(crate) retry_at: Instant,
     /// The leader epoch of the last attempt.
     pub(crate) attempted_epoch: Option<i32>,
+    /// The topic that `attempted_epoch` belongs to.
+    pub(crate) attempted_topic: Uuid,
     /// Private, so that only [`apply`](Self::apply) changes it. A batch with some of the records of another one inherits its state.
     state: BatchState,
     /// The states for former topics, at most one for each topic that the partition remembers.
@@ -135,6 +137,7 @@ impl ProducerBatch {
             early_attempts: EarlyAttempts::default(),
             retry_at: Instant::ORIGIN,
             attempted_epoch: None,
+            attempted_topic: Uuid::ZERO,
             state: BatchState::NotWritten,
             left_behind: Vec::new(),
         }
@@ -225,6 +228,7 @@ impl ProducerBatch {
                 let batch = Self {
                     sequence: self.sequence.map(|sequence| sequence.after(first)),
                     attempted_epoch: self.attempted_epoch,
+                    attempted_topic: self.attempted_topic,
                     state: self.state,
                     ..Self::unsealed(completer, piece, memory, self.created_at, order)
                 };

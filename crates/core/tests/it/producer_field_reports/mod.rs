@@ -107,11 +107,13 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     test.settle();
 }
 
-/// Before Produce 13, a request reaches the new topic although the producer still knows only the id of the old one.
+/// Before Produce 13, a request reaches the new topic although the producer still knows only the id of the old one. The leader epoch of
+/// the old topic is higher, which must not make the new topic's leader look outdated.
 #[test]
 fn field_10_batch_that_reached_the_new_topic_by_name_is_written_once() {
     let mut test = Test::new(config(), 1, &[1]);
     test.harness.peer.broker(1).max_versions.insert(ApiKey::Produce as i16, 12);
+    test.harness.peer.cluster.move_leader("t", 0, 1);
     test.warm_up(1);
     test.harness.peer.cluster.create("t", &[1]);
     test.fault(Fault::WriteAndLose);
