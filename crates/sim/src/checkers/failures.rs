@@ -35,7 +35,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                     None => failed.has_reason_in_transaction(queued),
                 };
                 let violation = (!has_reason).then(|| format!("failed without a reason: {id:?}: {sent:?}"));
-                let excuse = (!has_reason && failed.is_refused_piece()).then_some(Excuse::SplitInDoubt);
+                let excuse = if has_reason { None } else { failed.excuse_for_missing_reason() };
                 verdict.judge(Check::FailureReasons, excuse, violation);
             }
             if let Some(conditions) = conditions
@@ -131,6 +131,18 @@ impl FailedRecord<'_> {
             (first.at..=self.at).contains(&forgotten.at)
                 && self.sent.attempts.iter().any(|attempt| attempt.producer_id == forgotten.producer_id)
         })
+    }
+
+    fn excuse_for_missing_reason(&self) -> Option<Excuse> {
+        // A producer that has learned of transaction version 2 from one broker cannot write to another one that lacks Produce 12.
+        let has_met_old_broker = self.failure.kind == ErrorKind::Unsupported
+            && self.history.transactions.rules.has_old_brokers
+            && self.sent.at <= self.history.healed_at
+            && !self.history.producers.contains_key(&self.id.producer);
+        if has_met_old_broker {
+            return Some(Excuse::OldBroker);
+        }
+        self.is_refused_piece().then_some(Excuse::SplitInDoubt)
     }
 
     /// Whether the record has failed with a piece of a batch that may have been written whole (accumulator_62).
