@@ -7,7 +7,8 @@ use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatch;
 
 use crate::history::{
-    ArchivedLog, Excuse, History, InputId, OutputRecord, SendOutcome, TRANSACTIONS_TOPIC, is_same, records_of,
+    ArchivedLog, Excuse, History, InputId, OutputRecord, SendOutcome, TRANSACTIONS_TOPIC, TransactionHistory,
+    is_same, records_of,
 };
 
 /// The key of a commit marker: version 0, type 1.
@@ -84,6 +85,8 @@ impl LogReader<'_> {
         let (mut all, mut epochs) = (Vec::<Written>::new(), BTreeMap::new());
         // By producer id: the indices of the records that wait for a marker.
         let mut open = BTreeMap::<i64, Vec<usize>>::new();
+        // By producer id: the offset of its last abort marker.
+        let mut aborts = BTreeMap::new();
         for batch in batches {
             let header = batch.header();
             let is_fenced =
@@ -92,6 +95,9 @@ impl LogReader<'_> {
                 if batch.is_control() {
                     let is_commit = record.key.as_deref() == Some(COMMIT_KEY);
                     let fate = if is_commit { Fate::Committed } else { Fate::Aborted };
+                    if !is_commit {
+                        aborts.insert(header.producer_id, record.offset);
+                    }
                     for place in open.remove(&header.producer_id).unwrap_or_default() {
                         all[place].fate = self.fate_of(&all[place], header.producer_id, record.offset, fate);
                     }
@@ -111,6 +117,8 @@ impl LogReader<'_> {
                 {
                     // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
                     Fate::Unknown(cause)
+                } else if self.may_follow_own_abort(index, aborts.get(&header.producer_id).copied()) {
+                    Fate::Unknown(Excuse::UnverifiedLateBatch)
                 } else {
                     open.entry(header.producer_id).or_default().push(all.len());
                     Fate::Open
@@ -125,6 +133,24 @@ impl LogReader<'_> {
             }
         }
         all
+    }
+
+    /// Whether the record with this index may have arrived after the marker at `abort_offset` had ended its transaction.
+    ///
+    /// Below transaction version 2, an abort does not change the epoch. So only verification stops a batch that was still on its way, and
+    /// without it the batch becomes a part of the producer's next transaction, as in Kafka (KIP-890).
+    fn may_follow_own_abort(&self, index: Option<usize>, abort_offset: Option<i64>) -> bool {
+        let TransactionHistory { rules, records, attempts, .. } = &self.history.transactions;
+        let (Some(record), Some(abort_offset)) = (index.and_then(|index| records.get(index)), abort_offset)
+        else {
+            return false;
+        };
+        let attempt = &attempts[record.attempt];
+        rules.lacks_verification
+            && (!rules.has_v2 || rules.has_old_brokers)
+            && attempt.is_committed == Some(false)
+            && !matches!(record.outcome, SendOutcome::Delivered(..))
+            && self.history.committed_at(self.topic_id, self.partition, abort_offset) > Some(attempt.began_at)
     }
 
     /// Returns `fate`, which the producer's next marker at `offset` gives to a record, unless that marker may not be the record's own.

@@ -22,6 +22,8 @@ pub enum Excuse {
     CoordinatorMoved,
     /// A coordinator that did not know of its successor has refused the producer, and a lookup has named that broker.
     FormerCoordinator,
+    /// A batch has arrived after the abort of its transaction, at a leader that does not verify batches with the coordinator.
+    UnverifiedLateBatch,
     /// A proxy or a broker has closed the connection because of the size of a request.
     RequestTooLarge,
     /// The record has waited behind so many small batches that a healthy leader could not write them within delivery.timeout.ms.
