@@ -86,7 +86,11 @@ impl FailedRecord<'_> {
         let attempts = &self.history.transactions.attempts;
         let has_gone_on =
             attempts.iter().any(|later| later.instance == queued.client as usize && later.began_at > self.at);
+        // A transaction cannot go on in a topic that was created again, because its earlier records are gone.
+        let has_lost_topic = self.failure.code == Some(ErrorCode::UNKNOWN_TOPIC_ID)
+            && self.history.archive.topic_ids(topic).count() > 1;
         self.failure.is_fatal
+            || has_lost_topic
             || (self.failure.kind == ErrorKind::Aborted && attempts[attempt].is_committed != Some(true))
             || (self.failure.kind == ErrorKind::Closed && !has_gone_on)
             || (is_gap(self.failure) && follows_failure)

@@ -77,9 +77,11 @@ fn has_cause(
         }
         _ if is_fence(found) => was_replaced(history, instance, *at),
         (_, Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)) => true,
-        (ErrorKind::Config | ErrorKind::Corrupt | ErrorKind::Unsupported | ErrorKind::NotAuthorized, _) => {
-            false
-        }
+        // The consumer fetches ahead, so the program may get this error several transactions later.
+        (ErrorKind::Corrupt, _) => history
+            .injected_into(instance.machine, instance.started_at, *at)
+            .any(|injected| (injected.api, injected.code) == (ApiKey::Fetch, ErrorCode::CORRUPT_MESSAGE)),
+        (ErrorKind::Config | ErrorKind::Unsupported | ErrorKind::NotAuthorized, _) => false,
         // The programs make no call in a wrong state.
         (ErrorKind::Refused, None) => error.fault() != Fault::Caller,
         _ => !error.is_fatal(),
