@@ -434,9 +434,10 @@ impl<'a> Model<'a> {
         let oldest = tenure.window.front().filter(|work| Some(work.returned) <= tenure.highest_started);
         ensure(at >= deadline || oldest.is_none_or(is_too_late), "ended its drain with unfinished records")?;
         let consumer = &history.consumers.consumers[event.consumer.0];
-        // A member with KIP-848 needs version 9 of OffsetCommit. `positions` checks that error.
-        let cannot_commit =
-            history.consumers.has_old_commits && consumer.setting("group.protocol") == Some("consumer");
+        // A member with KIP-848 needs version 9 of OffsetCommit, and a static member version 7. `positions` checks that error.
+        let cannot_commit = history.consumers.has_old_commits
+            && (consumer.setting("group.protocol") == Some("consumer")
+                || consumer.setting("group.instance.id").is_some());
         let is_committed =
             |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);
         let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;
