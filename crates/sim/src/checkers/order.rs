@@ -41,7 +41,15 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             // The first batch that such a leader accepts sets the sequence number that it expects next. If that batch was queued before
             // this record, the leader protects the record's order again.
             let is_overtaken = |offset| sequence.first_order_from(offset) > Some(queued.order);
-            forgotten().find(|forgotten| is_overtaken(forgotten.offset)).map(|forgotten| forgotten.cause)
+            // After a record has failed, the producer goes on in a new epoch. Only the memory of that epoch stops a delayed copy of the record.
+            let has_failed = matches!(sent.outcome, Some((_, Outcome::Failed(_))));
+            let overtaker = sequence.newest.filter(|(order, _)| has_failed && *order > queued.order);
+            let lets_it_in = |offset| {
+                overtaker.is_some_and(|(_, before)| before.offset < offset && offset <= place.offset)
+            };
+            forgotten()
+                .find(|forgotten| is_overtaken(forgotten.offset) || lets_it_in(forgotten.offset))
+                .map(|forgotten| forgotten.cause)
         } else if promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy(sent, &place) {
             reused_offset(sent, &place, history)
         } else {
