@@ -59,7 +59,10 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             }
             _ => (None, None),
         };
-        let excuse = excuse.or(unknown.get(&index).copied());
+        // The other copy is no longer in the log.
+        let has_lost_copy =
+            kind.is_some() && output.iter().any(|copy| copy.is_lost && copy.index == Some(index));
+        let excuse = excuse.or(unknown.get(&index).copied()).or(has_lost_copy.then_some(Excuse::LostRecords));
         verdict.judge(
             Check::Duplicates,
             excuse,
