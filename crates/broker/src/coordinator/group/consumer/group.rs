@@ -113,6 +113,16 @@ impl ConsumerGroup {
         self.assignments.get(member_id).unwrap_or(&NO_ASSIGNMENT)
     }
 
+    /// Returns the ids that have an assignment but are no members. That happens only if a damaged log has lost the member's record.
+    pub(crate) fn orphans(&self) -> impl Iterator<Item = &String> {
+        self.assignments.keys().filter(|id| !self.members.contains_key(*id))
+    }
+
+    /// Whether the id is that of a member, or of one of the [`orphans`](Self::orphans).
+    pub(crate) fn knows(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id) || self.assignments.contains_key(member_id)
+    }
+
     pub(crate) fn target(&self, member_id: &str) -> &PartitionSet {
         self.targets.get(member_id).unwrap_or(&NO_TARGET)
     }

@@ -325,6 +325,10 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
         let rebalance = if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
         renew_session(context, group_id, (id, member), rebalance);
     }
+    // As in Kafka, these expire like members. Otherwise they would hold their partitions for ever.
+    for id in group.orphans() {
+        renew_session(context, group_id, (id, &ConsumerMember::default()), RebalanceTimeout::Stop);
+    }
 }
 
 /// Converts the group if `changed`, its state after this operation, has only classic members. Returns whether it did.

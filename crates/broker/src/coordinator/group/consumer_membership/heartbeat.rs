@@ -287,7 +287,7 @@ pub(crate) fn load(context: &mut GroupContext<'_>) {
 /// Removes a member if its session timeout or its rebalance timeout has passed.
 pub(crate) fn expire_member(context: &mut GroupContext<'_>, group_id: String, member_id: String) {
     let Some(sessions) = context.transient.consumer.get_mut(&group_id) else { return };
-    let group = context.state.membership(&group_id).filter(|group| group.members.contains_key(&member_id));
+    let group = context.state.membership(&group_id).filter(|group| group.knows(&member_id));
     let (Some(group), Some(deadlines)) = (group, sessions.deadlines.get_mut(&member_id)) else {
         sessions.deadlines.remove(&member_id);
         if sessions.deadlines.is_empty() {

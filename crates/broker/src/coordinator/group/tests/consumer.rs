@@ -273,6 +273,23 @@ fn coordinator_49_timeouts_of_consumers_restart_after_loading() {
     }
 }
 
+/// A damaged log has lost the record of a member, but not that of its assignment.
+#[test]
+fn coordinator_49_assignment_without_a_member_expires_after_loading() {
+    use super::super::consumer::ConsumerGroupRecord;
+    use super::super::records::GroupRecord;
+
+    let mut groups = Groups::consumer_pair();
+    let lost = GroupRecord::Consumer("g".to_owned(), ConsumerGroupRecord::Member("a".to_owned(), None));
+    let _written = groups.shard.submit::<()>(key(), |context, _| context.write(lost));
+    groups.shard.change_leader();
+    for _ in 0..2 {
+        assert_eq!(groups.send(plain("b", 3)), (3, None));
+        groups.shard.advance(CONSUMER_SESSION / 2);
+    }
+    assert_eq!(groups.send(plain("b", 3)), (4, Some(vec![0, 1, 2, 3])));
+}
+
 #[test]
 fn coordinator_52_description_has_current_and_target() {
     let mut groups = Groups::revoking();
