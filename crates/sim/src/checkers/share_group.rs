@@ -2,6 +2,7 @@
 //! delivered again.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::markers::{Fate, Written, first_unknown, in_two_topics, written};
@@ -32,7 +33,11 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                 let other_copy = ambiguous.contains(id).then_some(Excuse::TopicRecreated);
                 (Some("delivered after its commit"), lost_progress(history, written, record).or(other_copy))
             }
-            _ => ((record.delivery_count > rules.delivery_limit).then_some("delivered too often"), None),
+            _ => (
+                (record.delivery_count > *delivery_limits(history, rules).end())
+                    .then_some("delivered too often"),
+                None,
+            ),
         };
         verdict.judge(Check::ShareGroup, excuse, kind.map(|kind| format!("{kind}: {id:?}: {record:?}")));
     }
@@ -43,6 +48,13 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             verdict.judge(Check::ShareGroup, excuse, Some(violation));
         }
     }
+}
+
+/// The values that share.delivery.count.limit has had. A cluster that was wiped lacks the group's own setting.
+fn delivery_limits(history: &History, rules: ShareRules) -> RangeInclusive<i16> {
+    let last =
+        if history.cluster.wipes.is_empty() { rules.delivery_limit } else { rules.default_delivery_limit };
+    last.min(rules.delivery_limit)..=last.max(rules.delivery_limit)
 }
 
 /// The excuse for a record whose state the group may have lost before its last delivery. As in Kafka, that state has no leader epochs, so the group
@@ -111,5 +123,5 @@ fn may_be_exhausted(history: &History, rules: ShareRules, written: &Written, now
         fetch.at + FETCH_LIFETIME >= delivered_at
             && fetch.partitions.contains(&(written.topic_id, written.id.partition))
     });
-    usize::try_from(rules.delivery_limit - count).unwrap_or(0) <= lost.count()
+    usize::try_from(delivery_limits(history, rules).start() - count).unwrap_or(0) <= lost.count()
 }
