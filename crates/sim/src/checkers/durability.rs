@@ -71,7 +71,7 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
         let is_used_twice =
             |offset| lost().any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset));
         if !is_damaged
-            && start_offset > lost().map(|batch| batch.next_offset()).fold(log.end_offset, i64::max)
+            && start_offset > lost().fold(log.end_offset, |end, batch| end.max(batch.next_offset()))
         {
             return Some((
                 "removed too early",
