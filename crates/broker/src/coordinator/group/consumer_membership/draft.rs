@@ -326,8 +326,9 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
         renew_session(context, group_id, (id, member), rebalance);
     }
     // As in Kafka, these expire like members. Otherwise they would hold their partitions for ever.
+    let unknown = ConsumerMember { classic_member_metadata: None, ..Default::default() };
     for id in group.orphans() {
-        renew_session(context, group_id, (id, &ConsumerMember::default()), RebalanceTimeout::Stop);
+        renew_session(context, group_id, (id, &unknown), RebalanceTimeout::Stop);
     }
 }
 
