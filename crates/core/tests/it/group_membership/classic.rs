@@ -401,7 +401,8 @@ fn consumer_97_successor_joins_only_for_a_free_partition() {
 fn consumer_97_leading_successor_checks_the_topics_of_other_members() {
     let set = [("group.instance.id", "i")];
     let mut world = World::of_one(2, &set);
-    let other = world.add_unsubscribed(&[]);
+    // This member may lead the next generation, so it must know the new partition by then.
+    let other = world.add_unsubscribed(&[("metadata.max.age.ms", "1000")]);
     for member in &mut world.members {
         member.harness.peer.cluster.create("u", &[1]);
     }
