@@ -149,6 +149,11 @@ impl BufferPool {
         charge_for(bytes).min(self.total.max(bytes))
     }
 
+    /// Whether an open batch should wait for `bytes` in order to grow. The limit keeps such a wait from leaving much memory unused.
+    pub(crate) fn is_worth_waiting_for(&self, bytes: usize) -> bool {
+        bytes <= self.total / AHEAD_PART
+    }
+
     /// Reserves `bytes` even if they are not free. For records that are already in the producer and are repacked, because their batch is
     /// split or its format changes.
     pub(crate) fn force(self: &Arc<Self>, bytes: usize, account: QueueId) -> Reservation {
@@ -160,15 +165,30 @@ impl BufferPool {
     /// of their own. If the account becomes suspected during the wait and the record is `movable`, the result is a reservation of 0 bytes:
     /// the caller should try another partition.
     pub fn wait(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
+        self.enqueue(bytes, account, movable, VecDeque::push_back)
+    }
+
+    /// Like [`wait`](Self::wait), but before all other waiters. It is for a caller whose turn had come, and who needs more than it got.
+    pub(crate) fn wait_again(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
+        self.enqueue(bytes, account, movable, VecDeque::push_front)
+    }
+
+    fn enqueue(
+        self: &Arc<Self>,
+        bytes: usize,
+        account: QueueId,
+        movable: bool,
+        insert: fn(&mut VecDeque<Arc<Waiter>>, Arc<Waiter>),
+    ) -> MemoryWait {
         let waiting = Mutex::new(WaiterState::Waiting(None));
         let waiter = Arc::new(Waiter { needed: bytes, account, movable, state: waiting });
         let mut state = self.state.lock();
         if state.closed {
             *waiter.state.lock() = WaiterState::Closed;
         } else if !state.may_hold(bytes, account, self.share) {
-            state.parked.push_back(Arc::clone(&waiter));
+            insert(&mut state.parked, Arc::clone(&waiter));
         } else {
-            state.waiters.push_back(Arc::clone(&waiter));
+            insert(&mut state.waiters, Arc::clone(&waiter));
             self.grant_to_waiters(state);
         }
         MemoryWait { pool: Arc::clone(self), waiter }
@@ -420,11 +440,19 @@ impl Reservation {
     pub(crate) fn grow_batch_to(&mut self, bytes: usize) -> Option<Vec<u8>> {
         let charge = self.pool.charge_for(bytes);
         let mut state = self.pool.state.lock();
-        if !state.take(charge.saturating_sub(self.bytes), self.account, self.pool.share) {
+        if charge > self.bytes && !state.take(charge - self.bytes, self.account, self.pool.share) {
             return None;
         }
         self.bytes = self.bytes.max(charge);
         Some(state.spare.take(charge).unwrap_or_default())
+    }
+
+    /// Takes over up to `bytes` from another reservation of the same account.
+    pub(crate) fn take_from(&mut self, other: &mut Self, bytes: usize) {
+        debug_assert_eq!(self.account, other.account);
+        let bytes = bytes.min(other.bytes);
+        other.bytes -= bytes;
+        self.bytes += bytes;
     }
 
     /// Reserves memory for the expected size of the batch, as [`BufferPool::try_reserve_batch`] does.

@@ -151,7 +151,24 @@ impl PartitionQueue {
         }
     }
 
-    /// Encodes a record into the open batch. None if there is no open batch, or it has no room.
+    /// Returns the size of the buffer that the open batch must have for a record of at most `needed` bytes. None if there is no open
+    /// batch, or its limits do not allow the record.
+    #[inline]
+    pub(crate) fn capacity_for(&self, state: &QueueState, needed: usize) -> Option<usize> {
+        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
+        let batch = state.open.as_ref()?;
+        // The first record of a batch always fits, because the batch was created for its size.
+        if batch.builder.is_empty() {
+            return Some(batch.memory.bytes());
+        }
+        let after = batch.builder.len() + needed;
+        if after > max_batch || batch.builder.record_count() >= self.max_records {
+            return None;
+        }
+        Some(if after > batch.memory.bytes() { batch.next_capacity(after, max_batch) } else { after })
+    }
+
+    /// Encodes a record into the open batch. None if there is no open batch, its limits do not allow the record, or it lacks memory.
     ///
     /// `needed` is the maximum encoded size of the record.
     #[inline]
@@ -162,19 +179,12 @@ impl PartitionQueue {
         timestamp: i64,
         needed: usize,
     ) -> Option<Appended> {
-        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
+        let capacity = self.capacity_for(state, needed)?;
         let batch = state.open.as_mut()?;
-        let before = batch.builder.len();
-        // The first record of a batch always fits, because the batch was created for its size.
-        if !batch.builder.is_empty() {
-            let after = before + needed;
-            if after > max_batch
-                || batch.builder.record_count() >= self.max_records
-                || (after > batch.memory.bytes() && !batch.grow(after, max_batch))
-            {
-                return None;
-            }
+        if capacity > batch.memory.bytes() && !batch.grow_to(capacity) {
+            return None;
         }
+        let before = batch.builder.len();
         let Record { key, value, headers, .. } = *record;
         let index = match record.forwarded_headers {
             None => batch.builder.append(timestamp, key, value, headers),

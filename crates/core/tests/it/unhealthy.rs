@@ -10,7 +10,7 @@ use std::time::Duration;
 use milena_core::config::{Acks, ProducerConfig};
 use milena_core::engine::Engine as _;
 use milena_core::metadata::RefreshReason;
-use milena_core::producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceError, Reservation};
+use milena_core::producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceError, QueueId, Reservation};
 use milena_core::record::Record;
 use milena_core::time::Instant;
 use milena_protocol::{ApiKey, ErrorCode};
@@ -451,6 +451,10 @@ fn unhealthy_37_full_buffer_is_shared_after_a_suspicion() {
         kept.push(delivery);
         test.harness.poll();
     }
+    // The open batch waits for a larger buffer, so a little memory may be left.
+    let pool = Arc::clone(test.shared.accumulator().pool());
+    assert!(pool.free() <= pool.total() / 8);
+    let _rest = pool.try_reserve(pool.free(), QueueId::default());
     let mut to_healthy = try_append(&mut test, Some(0)).expect_err("the memory is full");
     let mut to_suspect = try_append(&mut test, Some(2)).expect_err("the memory is full");
     let mut keyless = try_append(&mut test, None).expect_err("the memory is full");

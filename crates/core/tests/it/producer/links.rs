@@ -322,6 +322,29 @@ fn accumulator_72_distant_link_is_filled_within_ten_round_trips() {
     assert!(later.iter().sum::<usize>() > 10 * 15_000, "{kilobytes:?}");
 }
 
+/// The broker is slower than the caller and needs its time for each batch, whatever the size. So small batches would keep it slow.
+#[test]
+fn accumulator_74_batches_stay_large_while_the_buffer_is_full() {
+    let load = Load { value_bytes: 100, record_time: Duration::from_nanos(200), round_trip: None };
+    for compression in [Compression::None, Compression::Lz4] {
+        for (partitions, buffer_memory) in [(1, 300_000), (2, MIB), (6, MIB), (30, 2 * MIB)] {
+            let config = ProducerConfig { buffer_memory, compression, ..ProducerConfig::default() };
+            let run = FullSpeed { config, partitions, has_keys: true, records: 100_000, batch_time: ms(2) };
+            let (_, requests) = run.run_with(load);
+            let later = &requests[requests.len() / 2..];
+            let batches: u32 = later.iter().map(|request| request.batches).sum();
+            let records: usize = later.iter().map(|request| request.records).sum();
+            let batch_bytes = records * load.value_bytes / batches as usize;
+            // A partition's share of the memory holds five batches in flight and an open one, whose buffers are at least half full.
+            let least = buffer_memory / partitions / 12;
+            assert!(
+                batch_bytes >= least,
+                "{compression:?}, {partitions} partitions: {batch_bytes} < {least}"
+            );
+        }
+    }
+}
+
 #[test]
 fn accumulator_72_request_grows_only_with_idempotence_and_without_a_setting() {
     for (settings, limit) in [
