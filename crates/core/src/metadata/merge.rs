@@ -71,9 +71,12 @@ impl Merged {
     }
 }
 
-/// Whether the topic may have been created again with fewer partitions. Without topic ids, nothing else shows that.
-fn may_have_shrunk(known: &TopicInfo, response: &MetadataResponseTopic) -> bool {
-    (known.id.is_zero() || response.topic_id.is_zero())
+/// Whether the response has fewer partitions than the view, and no new topic id explains that.
+///
+/// Without topic ids, nothing else shows that a topic was created again. With the same id, the broker usually lags behind. But during a
+/// rolling upgrade the view can be wrong too: an old broker, which sends no ids, may have added the partitions of a deleted topic to it.
+fn has_fewer_partitions(known: &TopicInfo, response: &MetadataResponseTopic) -> bool {
+    (known.id.is_zero() || response.topic_id.is_zero() || known.id == response.topic_id)
         && (1..known.partitions.len()).contains(&response.partitions.len())
 }
 
@@ -219,11 +222,13 @@ impl Merge<'_> {
         ) {
             return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
-        let has_shrunk = cached.is_some_and(|known| may_have_shrunk(known, response));
-        if !has_shrunk {
-            self.unconfirmed.fewer_partitions.remove(&name);
-        } else if !self.confirm_fewer_partitions(&name) {
-            return merged.ask_again.push((name, RefreshReason::OtherTopicId));
+        let mut has_shrunk = false;
+        match cached.filter(|known| has_fewer_partitions(known, response)) {
+            None => drop(self.unconfirmed.fewer_partitions.remove(&name)),
+            Some(_) if self.confirm_fewer_partitions(&name) => has_shrunk = true,
+            // The response is certainly about this topic, so its leaders count meanwhile.
+            Some(known) if !known.id.is_zero() && known.id == response.topic_id => {}
+            Some(_) => return merged.ask_again.push((name, RefreshReason::OtherTopicId)),
         }
         let is_known =
             |known: &&Arc<TopicInfo>| !has_shrunk && self.is_known(known, response, &merged.cluster);

@@ -630,6 +630,24 @@ fn metadata_14_topic_without_an_id_can_lose_partitions() {
     assert_eq!(count_after(&[2], 60), Some(1));
 }
 
+/// During a rolling upgrade, a broker without topic ids lags behind, and still reports the three partitions of the deleted topic.
+#[test]
+fn metadata_14_partitions_from_a_stale_response_without_an_id_go_again() {
+    let mut pure = Pure::with_topic(2, "t", &[1]);
+    let id = pure.cluster.topics["t"].id;
+    let mut count_after = |id, leaders: &[i32], responses| {
+        pure.cluster.create("t", leaders).id = id;
+        for _ in 0..responses {
+            pure.metadata.request_update(RefreshReason::Requested);
+            pure.refresh();
+        }
+        pure.metadata.cluster().topic("t").map(|topic| (topic.id, topic.partitions.len()))
+    };
+    assert_eq!(count_after(milena_protocol::Uuid::ZERO, &[1, 2, 1], 1), Some((id, 3)));
+    assert_eq!(count_after(id, &[1], 2), Some((id, 3)), "the broker may lag behind");
+    assert_eq!(count_after(id, &[1], 60), Some((id, 1)));
+}
+
 #[test]
 fn metadata_14_refresh_does_not_copy_unchanged_topics() {
     let mut pure = Pure::new(3);
