@@ -1,6 +1,6 @@
 //! The settings of consumers and of members of a group, and the values that are drawn for them.
 
-use crate::swarm::Setting;
+use crate::swarm::{Drawn, Setting};
 
 const INT_MAX: i64 = i32::MAX as i64;
 const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
@@ -64,6 +64,18 @@ pub(crate) const GROUP_EXTREME: &[Setting] = &[
     Setting::one_of("max.poll.interval.ms", &["1", "50", "300000", "2147483647"]).percent(30),
     Setting::one_of("auto.commit.interval.ms", NONE_OR_FOR_EVER).percent(30),
 ];
+
+/// Shortens fetch.max.wait.ms if a response is too small to reach fetch.min.bytes.
+///
+/// Each such fetch waits for its full time, and returns one batch. At 5 s for each batch, no run would reach its end.
+pub(crate) fn limit_fetch_wait(settings: &mut Drawn) {
+    let is_small = |name| settings.number(name).is_some_and(|bytes| bytes < 1_000);
+    if settings.get("fetch.min.bytes").is_some()
+        && (is_small("fetch.max.bytes") || is_small("max.partition.fetch.bytes"))
+    {
+        settings.set("fetch.max.wait.ms", 100);
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::clients::{self, EXTREME};
-use super::consumer_settings::{CONSUMER, CONSUMER_EXTREME, GROUP_EXTREME};
+use super::consumer_settings::{CONSUMER, CONSUMER_EXTREME, GROUP_EXTREME, limit_fetch_wait};
 use super::coordinator::{CoordinatorPlan, remove_other_protocol};
 use super::processors::ProcessorPlan;
 use crate::swarm::{Drawn, Swarm};
@@ -217,7 +217,7 @@ impl ConsumersPlan {
                 // A consumer that works asks for no metadata, and would never get one of the old responses.
                 settings.set(
                     "metadata.max.age.ms",
-                    settings.number("metadata.max.age.ms").unwrap_or(500).min(500),
+                    settings.number("metadata.max.age.ms").unwrap_or(100).min(100),
                 );
             }
             if !is_group && plan.habits.contains(&Habit::LooksUp) {
@@ -301,13 +301,7 @@ impl ConsumersPlan {
             settings.remove("fetch.min.bytes");
             settings.remove("max.partition.fetch.bytes");
         }
-        let is_small = |name| settings.number(name).is_some_and(|bytes| bytes < 1_000);
-        if settings.get("fetch.min.bytes").is_some()
-            && (is_small("fetch.max.bytes") || is_small("max.partition.fetch.bytes"))
-        {
-            // Each fetch waits for its full time, and returns one batch.
-            settings.set("fetch.max.wait.ms", 100);
-        }
+        limit_fetch_wait(settings);
         let extreme = choice("extreme");
         machine.extreme = swarm.has(&extreme, 5).then(|| {
             let mut settings = machine.settings.clone();

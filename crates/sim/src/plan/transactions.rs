@@ -5,7 +5,7 @@ use std::time::Duration;
 use milena_broker::BrokerConfig;
 
 use super::clients;
-use super::consumer_settings::CONSUMER;
+use super::consumer_settings::{CONSUMER, limit_fetch_wait};
 use super::coordinator::CoordinatorPlan;
 use super::producers::{self, PRODUCER};
 use super::programs::ProgramPlan;
@@ -98,6 +98,7 @@ impl TransactionPlan {
         for index in 0..swarm.pick("processors", &[1, 2, 2, 3]) {
             let name = format!("processor-{index}");
             let mut consumer = plan.coordinator.member_settings(swarm, &name);
+            limit_fetch_wait(&mut consumer);
             consumer.set("group.id", PROCESSOR_GROUP);
             consumer.set("isolation.level", "read_committed");
             consumer.set("enable.auto.commit", false);
@@ -112,6 +113,7 @@ impl TransactionPlan {
         }
         let name = "auditor".to_owned();
         let mut consumer = clients::draw(swarm, &name, &[CONSUMER]);
+        limit_fetch_wait(&mut consumer);
         consumer.set("isolation.level", "read_committed");
         consumer.set("auto.offset.reset", "earliest");
         plan.readers.push(ProgramPlan { name, consumer, ..ProgramPlan::default() });
