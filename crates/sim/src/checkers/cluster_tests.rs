@@ -83,7 +83,8 @@ fn checker_finds_wrong_compaction() {
 
 #[test]
 fn checker_finds_early_retention() {
-    let removal = Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100 };
+    let removal =
+        Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100, is_damage: false };
     let after = |setting| found(&[setting], ALL, |history| log(history).removals.push(removal));
     assert_eq!([after(("retention.ms", "8999")), after(("retention.bytes", "100"))], [NONE, NONE]);
     assert_eq!(after(("retention.ms", "9000")), ["removed too early"]);

@@ -63,15 +63,12 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
     let retention_bytes = deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
     let lost = || log.losses.iter().flat_map(|loss| &loss.batches).map(RecordBatch::header);
     let mut from = 0;
-    for Removal { at, broker, start_offset, remaining_bytes } in log.removals.iter().copied() {
+    for Removal { at, broker, start_offset, remaining_bytes, is_damage } in log.removals.iter().copied() {
         let range = std::mem::replace(&mut from, start_offset).max(log.deletable_below)..start_offset;
-        let is_damaged = cluster.damaged_brokers.contains(&broker)
-            && cluster.disk_losses.iter().any(|(lost_at, of)| *of == broker && *lost_at <= at);
         // The archive may have other records at these offsets than the replica had.
         let is_used_twice =
             |offset| lost().any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset));
-        if !is_damaged
-            && start_offset > lost().fold(log.end_offset, |end, batch| end.max(batch.next_offset()))
+        if !is_damage && start_offset > lost().fold(log.end_offset, |end, batch| end.max(batch.next_offset()))
         {
             return Some((
                 "removed too early",
@@ -90,7 +87,7 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
             let is_due = retention_ms.is_some_and(|limit| age_ms > limit)
                 || retention_bytes.is_some_and(|limit| newer_bytes >= limit)
                 || (offset..batch.header().next_offset()).all(|offset| log.may_be_compacted(offset, at));
-            let excuse = (is_damaged || is_used_twice(offset)).then_some(Excuse::LostRecords);
+            let excuse = (is_damage || is_used_twice(offset)).then_some(Excuse::LostRecords);
             records_of(batch).for_each(|_| verdict.judge(Check::Retention, excuse, None));
             if !is_due && excuse.is_none() {
                 let what = format!(

@@ -96,6 +96,8 @@ pub struct Removal {
     pub start_offset: i64,
     /// The size of the rest of that replica's log.
     pub remaining_bytes: u64,
+    /// Whether the replica has found this start on a damaged disk, instead of deleting segments itself.
+    pub is_damage: bool,
 }
 
 /// A high watermark that has passed records with too few copies.

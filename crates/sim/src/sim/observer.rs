@@ -52,6 +52,8 @@ impl Observer {
         // The high watermark of a damaged log may lie behind a gap.
         let committed =
             if history.cluster.damaged_brokers.contains(&broker) { 0 } else { view.high_watermark };
+        let is_after_damage = history.cluster.damaged_brokers.contains(&broker)
+            && known.is_none_or(|known| known.complete_below.is_none());
         let complete_below = known.and_then(|known| known.complete_below).unwrap_or(0).max(committed);
         let replica = Replica {
             view: view.clone(),
@@ -78,7 +80,7 @@ impl Observer {
                 < archived.end_offset;
             archived.may_miss_tombstones |= has_lagged && !keeps_tombstones;
         }
-        change.note_removal(archived);
+        change.note_removal(archived, is_after_damage);
         if view.leads {
             change.note_commits(before.filter(|before| before.leads), replicas, archived);
         }
@@ -184,7 +186,7 @@ impl Change<'_> {
         }
     }
 
-    fn note_removal(&self, archived: &mut ArchivedLog) {
+    fn note_removal(&self, archived: &mut ArchivedLog, is_damage: bool) {
         let ReplicaView { ref topic, partition, log_start_offset: start_offset, .. } = *self.view;
         let (at, broker) = (self.sim.now(), self.broker);
         // After a loss, the log may start again below an earlier start.
@@ -192,7 +194,8 @@ impl Change<'_> {
             archived.removals.last().filter(|last| archived.losses.iter().all(|loss| loss.at < last.at));
         if start_offset > last.map_or(0, |last| last.start_offset) {
             note!(self.sim.trace, "b{broker} starts {topic}-{partition} at {start_offset}");
-            archived.removals.push(Removal { at, broker, start_offset, remaining_bytes: self.log.size() });
+            let remaining_bytes = self.log.size();
+            archived.removals.push(Removal { at, broker, start_offset, remaining_bytes, is_damage });
         }
     }
 
