@@ -128,8 +128,14 @@ impl LogReader<'_> {
             }
         }
         for (producer_id, places) in open {
+            // A leader that has lost a marker takes the transaction for open. As in Kafka, it then appends further batches without
+            // verification, even those of a fenced producer. They hang like the records before them.
+            let mut fate = Fate::Open;
             for place in places {
-                all[place].fate = self.fate_of(&all[place], producer_id, i64::MAX, Fate::Open);
+                if fate != Fate::Unknown(Excuse::LostRecords) {
+                    fate = self.fate_of(&all[place], producer_id, i64::MAX, Fate::Open);
+                }
+                all[place].fate = fate;
             }
         }
         all
