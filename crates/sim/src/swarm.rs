@@ -82,11 +82,30 @@ const THEMES: [(&str, &[&str]); 8] = [
 /// The least share of a theme's seeds that have each of its features, in percent.
 const THEME_PERCENT: u64 = 60;
 
-/// The choice of a world in which one host dies and nothing else is wrong. A quick recovery is only promised there.
-const FAILOVER_WORLD: &str = "failover-world";
-/// The choices that are on in that world, and the prefixes of those that the seed still draws. All others are off.
-const FAILOVER_FAULTS: [&str; 2] = ["faults", "fault/dead-host"];
-const FAILOVER_CHOICES: [&str; 5] =
+/// A plain world with only one kind of trouble.
+struct FocusedWorld {
+    /// The name of its choice.
+    name: &'static str,
+    /// Its share of the seeds.
+    percent: u64,
+    /// The choices that are on.
+    faults: &'static [&'static str],
+}
+
+/// One host dies. A quick recovery is only promised in this world.
+const FAILOVER_WORLD: FocusedWorld =
+    FocusedWorld { name: "failover-world", percent: 6, faults: &["faults", "fault/dead-host"] };
+
+/// The topic is created again, and old metadata arrives afterwards. With other faults, a consumer rarely gets far enough in the new topic
+/// to show that it has believed such a response.
+const STALE_TOPIC_WORLD: FocusedWorld = FocusedWorld {
+    name: "stale-topic-world",
+    percent: 3,
+    faults: &["faults", "fault/topic-recreated", "wire/stale-metadata"],
+};
+
+/// The prefixes of the choices that a seed still draws in a focused world. All others are off.
+const FOCUSED_CHOICES: [&str; 5] =
     ["producer-0", "consumer-0", "partitions", "session-timeout", "disk-delay"];
 
 /// Choices that do not depend on the seed.
@@ -136,7 +155,7 @@ pub struct Swarm {
     seed: u64,
     forced: Arc<Forced>,
     theme: &'static [&'static str],
-    is_failover_world: bool,
+    focus: Option<&'static FocusedWorld>,
     choices: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -144,18 +163,14 @@ impl Swarm {
     /// Creates the choices of a seed.
     #[must_use]
     pub fn new(seed: u64, forced: Forced) -> Self {
-        let mut swarm = Self {
-            seed,
-            forced: Arc::new(forced),
-            theme: &[],
-            is_failover_world: false,
-            choices: Arc::default(),
-        };
+        let mut swarm =
+            Self { seed, forced: Arc::new(forced), theme: &[], focus: None, choices: Arc::default() };
         // A world that the caller has chosen must stay as it is.
         let is_chosen =
             swarm.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
-        let percent = if is_chosen { 0 } else { 6 };
-        swarm.is_failover_world = swarm.has(FAILOVER_WORLD, percent);
+        swarm.focus = [&FAILOVER_WORLD, &STALE_TOPIC_WORLD]
+            .into_iter()
+            .find(|world| swarm.has(world.name, if is_chosen { 0 } else { world.percent }));
         let names: Vec<_> = THEMES.iter().flat_map(|(name, _)| ["none", name]).collect();
         let drawn = swarm.pick("theme", &names);
         swarm.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
@@ -165,7 +180,7 @@ impl Swarm {
     /// Whether one host dies, and nothing else is wrong.
     #[must_use]
     pub fn is_failover_world(&self) -> bool {
-        self.is_failover_world
+        self.focus.is_some_and(|world| world.name == FAILOVER_WORLD.name)
     }
 
     /// Whether the run is long, with more brokers, clients and partitions. Most defects also show in small worlds, which cost much less.
@@ -183,9 +198,8 @@ impl Swarm {
 
     /// Whether a choice is on, if that does not depend on the seed.
     fn is_fixed(&self, name: &str) -> Option<bool> {
-        let is_drawn =
-            !self.is_failover_world || FAILOVER_CHOICES.iter().any(|start| name.starts_with(start));
-        self.forced.is_on(name).or_else(|| (!is_drawn).then(|| FAILOVER_FAULTS.contains(&name)))
+        let focus = self.focus.filter(|_| !FOCUSED_CHOICES.iter().any(|start| name.starts_with(start)));
+        self.forced.is_on(name).or_else(|| focus.map(|world| world.faults.contains(&name)))
     }
 
     /// The share of the seeds with this theme in which a choice is on, at least.

@@ -12,6 +12,9 @@ use crate::chance::Chance;
 /// The longest series of old responses. A client believes five in a row (metadata_64).
 const SERIES_MAX: u64 = 3;
 
+/// The longest series of true responses. The client needs some in a row to accept a change, and only then can an old one undo it.
+const TRUE_SERIES_MAX: u64 = 8;
+
 /// The client id and the body of a request. Each client gets only responses that it has had before.
 pub(super) type Question = (Option<String>, Bytes);
 
@@ -19,8 +22,10 @@ pub(super) type Question = (Option<String>, Bytes);
 #[derive(Default)]
 pub(super) struct StaleMetadata {
     first_responses: BTreeMap<Question, Bytes>,
-    /// The old responses that the current series still has. `None` after a true response.
-    remaining: Option<u64>,
+    /// Whether the current series is one of old responses.
+    is_stale: bool,
+    /// The responses that it still has.
+    remaining: u64,
 }
 
 impl StaleMetadata {
@@ -31,8 +36,11 @@ impl StaleMetadata {
     /// Returns the old response that the request with this correlation id gets, or `None` if it gets the true one.
     pub(super) fn replay(&mut self, question: &Question, id: i32, chance: &mut Chance) -> Option<Bytes> {
         let old = self.first_responses.get(question)?;
-        let remaining = self.remaining.unwrap_or_else(|| chance.range(0, SERIES_MAX));
-        self.remaining = remaining.checked_sub(1);
-        self.remaining.map(|_| [&id.to_be_bytes(), &old[4..]].concat().into())
+        if self.remaining == 0 {
+            self.is_stale = !self.is_stale;
+            self.remaining = chance.range(1, if self.is_stale { SERIES_MAX } else { TRUE_SERIES_MAX });
+        }
+        self.remaining -= 1;
+        self.is_stale.then(|| [&id.to_be_bytes(), &old[4..]].concat().into())
     }
 }
