@@ -108,6 +108,11 @@ fn commit_must_cover_only_handled_records() {
         (vec![commit(2)], "committed before it was handled"),
         (vec![Step::Commit(Point { topic_id: NEW, offset: 1 }, CommitResponse::Unknown)], "committed before"),
         (vec![Sought(StartAt::Offset(9)), commit(9)], "committed before"),
+        (vec![returned(2), Sought(StartAt::Offset(0)), returned(0), returned(1), Handled(6), commit(2)], ""),
+        (
+            vec![returned(2), Sought(StartAt::Offset(0)), returned(0), returned(1), commit(2)],
+            "committed before",
+        ),
         ([&again[..], &[commit(1)]].concat(), "committed before"),
         (vec![commit(1), commit(0)], "commit went back"),
         (vec![commit(1), commit(1), confirmed.clone()], ""),

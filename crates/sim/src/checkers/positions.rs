@@ -60,6 +60,8 @@ struct Ownership {
     since: EventId,
     /// The offsets after the handled records.
     handled: BTreeSet<Point>,
+    /// The one that was added last.
+    last_handled: Option<Point>,
     /// The accepted commits.
     accepted: Vec<Point>,
     /// Whether the position may have gone back.
@@ -129,10 +131,11 @@ impl<'a> Track<'a> {
             Step::AsksForCommitted => (self.shows_assignments, self.ownership.has_jumped) = (false, true),
             Step::Paused(is_paused) => self.is_paused = is_paused,
             Step::Returned(point) => return self.read(point),
-            Step::Position(offset) => return self.check_position(Point::anywhere(offset)),
+            Step::Position(offset) => return self.check_final_position(Point::anywhere(offset)),
             Step::Handled(returned) if returned >= self.ownership.since => {
                 if let Step::Returned(point) = self.history.consumers.events[returned].step {
                     self.ownership.handled.insert(point.next());
+                    self.ownership.last_handled = Some(point.next());
                 }
             }
             Step::OutOfRange(_) => self.ownership.has_jumped = true,
@@ -182,6 +185,13 @@ impl<'a> Track<'a> {
         violation.or_else(|| self.is_paused.then(|| "returned while paused".to_owned()))
     }
 
+    /// A task that is busy with a record has not seen the end of its reader yet. The position then belongs to the next assignment.
+    fn check_final_position(&self, point: Point) -> Option<String> {
+        let starts = self.evidence.resolve(StartAt::Committed, self.ownership.since);
+        let is_at_start = starts.iter().any(|start| self.evidence.leads_to(*start, point));
+        self.check_position(point).filter(|_| self.has_listener || !is_at_start)
+    }
+
     fn check_position(&self, point: Point) -> Option<String> {
         let (from, is_new_topic) = match self.cursor {
             Cursor::Unassigned => return Some("not assigned".to_owned()),
@@ -199,7 +209,7 @@ impl<'a> Track<'a> {
             return None;
         }
         Some(match self.cursor {
-            Cursor::Next(next) if next.topic_id != point.topic_id => {
+            Cursor::Next(next) if !next.may_be_in(point.topic_id) => {
                 format!("skipped the start of a new topic, after {next:?}")
             }
             Cursor::Next(next) if next.offset > point.offset => {
@@ -228,7 +238,12 @@ impl<'a> Track<'a> {
 
     /// Whether the program has handled the records before an offset, or has chosen to skip them.
     fn is_handled(&self, point: Point) -> bool {
-        let Ownership { since, handled, .. } = &self.ownership;
+        let Ownership { since, handled, last_handled, .. } = &self.ownership;
+        let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
+        // A worker may commit its record after another task has sought back. That commit covers all offsets before it.
+        if self.consumer.stores_offsets() && last_handled.as_ref().is_some_and(covers) {
+            return true;
+        }
         let mut from = self.evidence.resolve(StartAt::Committed, *since);
         from.extend(handled);
         // A late OffsetFetch of an earlier assignment looks like a new assignment.
@@ -243,7 +258,6 @@ impl<'a> Track<'a> {
         let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated);
         let resets: Vec<_> = resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
         // A reset after a seek may take the commit back. That skips nothing.
-        let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
         if from.iter().any(covers) && resets.iter().any(|reset| self.evidence.leads_to(*reset, point)) {
             return true;
         }
