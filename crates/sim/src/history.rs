@@ -42,6 +42,29 @@ pub use transactions::{
     TransactionRules,
 };
 
+/// The versions without which some feature cannot work, in Kafka's client either. Everything else must work with Kafka 2.1.
+const NEEDED_VERSIONS: [(ApiKey, i16); 13] = [
+    // Static members (KIP-345).
+    (ApiKey::JoinGroup, 5),
+    (ApiKey::SyncGroup, 3),
+    (ApiKey::Heartbeat, 3),
+    (ApiKey::LeaveGroup, 3),
+    // The commits of a member of a KIP-848 group, and a pattern that the broker evaluates.
+    (ApiKey::OffsetCommit, 9),
+    (ApiKey::ConsumerGroupHeartbeat, 1),
+    // Offsets that no open transaction can still change (KIP-447).
+    (ApiKey::OffsetFetch, 7),
+    // A new epoch for a running producer needs version 3 (KIP-360), and two-phase commit version 6 (KIP-939).
+    (ApiKey::InitProducerId, 6),
+    // Transaction version 2, of which a newer broker has told the producer (KIP-890).
+    (ApiKey::Produce, 12),
+    (ApiKey::EndTxn, 5),
+    (ApiKey::TxnOffsetCommit, 5),
+    // A strict limit for the records of a fetch (KIP-1206), and the renewal of locks (KIP-1222).
+    (ApiKey::ShareFetch, 2),
+    (ApiKey::ShareAcknowledge, 2),
+];
+
 /// The topic of all clients.
 pub const TOPIC: &str = "orders";
 /// The log of the group coordinator.
@@ -204,6 +227,8 @@ pub struct Held {
 pub struct History {
     /// The errors that the proxy has put into responses.
     pub injected_errors: Vec<InjectedError>,
+    /// The APIs that the proxy has made look old, each with the highest version that it has offered.
+    pub old_versions: BTreeMap<ApiKey, i16>,
     /// By machine: when its connections were closed, by either side.
     pub disconnects: BTreeMap<u32, Vec<Duration>>,
     /// All batches that were ever committed.
@@ -260,6 +285,13 @@ impl History {
         self.sent
             .range(RecordId { producer, number: 0 }..=RecordId { producer, number: u64::MAX })
             .map(|(_, sent)| sent)
+    }
+
+    /// Whether the error with this text names an API for which an old broker has lacked a version that a client can need.
+    pub fn lacks_version_for(&self, error: &str) -> bool {
+        NEEDED_VERSIONS.iter().any(|(api, needed)| {
+            self.old_versions.get(api).is_some_and(|offered| offered < needed) && error.contains(api.name())
+        })
     }
 
     /// The errors that the proxy has sent to a machine in this time.

@@ -317,6 +317,9 @@ impl<'a> Track<'a> {
             (ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated, _) => {
                 consumer.offset_reset() == "none" && (self.evidence.has_lost_position() || self.is_recreated)
             }
+            (ErrorKind::Unsupported, _) => {
+                matches!(&event.step, Step::Failed(.., text) if history.lacks_version_for(text))
+            }
             (ErrorKind::UnknownTopic, _) => consumer.setting("milena.missing.topic.timeout.ms").is_some(),
             // The static member before this one has crashed, and its session has not ended yet.
             (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
@@ -343,10 +346,6 @@ impl<'a> Track<'a> {
         // A former coordinator that is cut off may still have an earlier id.
         if is_fenced && self.history.has_moved(OFFSETS_TOPIC, self.consumer.started_at, event.at) {
             Some(Excuse::CoordinatorMoved)
-        } else if self.history.consumers.has_old_brokers
-            && matches!(event.step, Step::Failed(ErrorKind::Unsupported, ..))
-        {
-            Some(Excuse::OldBroker)
         } else {
             self.consumer.is_extreme.then_some(Excuse::ExtremeSetting)
         }

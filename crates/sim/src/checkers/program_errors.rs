@@ -81,7 +81,8 @@ fn has_cause(
         (ErrorKind::Corrupt, _) => history
             .injected_into(instance.machine, instance.started_at, *at)
             .any(|injected| (injected.api, injected.code) == (ApiKey::Fetch, ErrorCode::CORRUPT_MESSAGE)),
-        (ErrorKind::Config | ErrorKind::Unsupported | ErrorKind::NotAuthorized, _) => false,
+        (ErrorKind::Unsupported, _) => history.lacks_version_for(&error.to_string()),
+        (ErrorKind::Config | ErrorKind::NotAuthorized, _) => false,
         // The programs make no call in a wrong state.
         (ErrorKind::Refused, None) => error.fault() != Fault::Caller,
         _ => !error.is_fatal(),
@@ -93,7 +94,6 @@ fn excuse(
     own: &Instance,
     found @ ProgramError { at, error }: &ProgramError,
 ) -> Option<Excuse> {
-    let rules = &history.transactions.rules;
     // As in Kafka, only the memory of a coordinator has the epoch before the last one. Without it, the coordinator cannot tell a repeated
     // request or a transaction that has timed out from a replaced producer.
     let needs_last_epoch = matches!(own.raised_from[..], [.., before, last] if before == last)
@@ -115,7 +115,6 @@ fn excuse(
         {
             Some(Excuse::InjectedError)
         }
-        (ErrorKind::Unsupported, _) if rules.has_old_brokers => Some(Excuse::OldBroker),
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)

@@ -113,8 +113,6 @@ fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
 
 /// Records the final positions, or why the consumers have not settled.
 pub(crate) fn collect(sim: &Sim) {
-    sim.history().consumers.has_old_brokers =
-        sim.plan.swarm.choices().keys().any(|name| name.starts_with("versions"));
     sim.history().consumers.has_old_commits = sim.plan.swarm.choices().contains_key("versions/OffsetCommit");
     if let Some(reason) = unsettled(sim) {
         return sim.history().consumers.violations.push(reason);

@@ -250,9 +250,7 @@ pub struct ConsumerHistory {
     pub side_topic_ids: BTreeSet<Uuid>,
     /// The errors that the brokers' settings explain.
     pub expected_errors: Vec<ErrorCode>,
-    /// Whether brokers may lack a version that a consumer needs.
-    pub has_old_brokers: bool,
-    /// Whether OffsetCommit is among those APIs.
+    /// Whether brokers may lack a version of OffsetCommit that a consumer needs.
     pub has_old_commits: bool,
     /// The number of machines that have no running consumer, or that will close theirs once more.
     pub changing_machines: usize,

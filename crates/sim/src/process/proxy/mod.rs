@@ -306,7 +306,7 @@ impl ProxyConnection {
             None => Ok(frame),
             Some(Change::Replace(response)) => Ok(response),
             Some(Change::LowerVersions(version)) => {
-                Ok(self.proxy.versions.lower(&frame, version).unwrap_or(frame))
+                Ok(self.proxy.versions.lower(&frame, version, sim).unwrap_or(frame))
             }
             Some(Change::Remember(question)) => {
                 self.proxy

@@ -7,6 +7,7 @@ use milena_protocol::messages::ApiVersionsResponse;
 use milena_protocol::{ApiKey, Decoder, Message, decode_response_header, encode_response};
 
 use crate::plan::Plan;
+use crate::sim::Sim;
 
 /// The newest version of each API in Kafka 2.1, the oldest release that Kafka 4's clients support (KIP-896).
 const OLDEST: [(ApiKey, i16); 20] = [
@@ -35,8 +36,8 @@ const OLDEST: [(ApiKey, i16); 20] = [
 
 /// The highest versions that old brokers offer.
 pub(super) struct OlderVersions {
-    /// By API key: the oldest version, and a random number that selects one from there to the newest.
-    limits: BTreeMap<i16, (i16, u64)>,
+    /// For each API: the oldest version, and a random number that selects one from there to the newest.
+    limits: BTreeMap<ApiKey, (i16, u64)>,
     /// Whether only the brokers with odd ids are old, as during a rolling upgrade.
     is_mixed: bool,
 }
@@ -47,7 +48,7 @@ impl OlderVersions {
         let is_on = plan.has_faults && swarm.has("versions", 12);
         let limits =
             OLDEST.into_iter().filter(|(api, _)| is_on && swarm.has(&format!("versions/{api:?}"), 35));
-        let limits = limits.map(|(api, oldest)| (api as i16, (oldest, swarm.chance(api.name()).number())));
+        let limits = limits.map(|(api, oldest)| (api, (oldest, swarm.chance(api.name()).number())));
         Self { limits: limits.collect(), is_mixed: is_on && swarm.has("versions/mixed", 30) }
     }
 
@@ -55,21 +56,24 @@ impl OlderVersions {
         !self.limits.is_empty() && (!self.is_mixed || broker % 2 == 1)
     }
 
-    /// Changes an ApiVersions response without its length prefix.
-    pub(super) fn lower(&self, frame: &Bytes, version: i16) -> Option<Bytes> {
+    /// Changes an ApiVersions response without its length prefix, and notes the lowered versions in the history.
+    pub(super) fn lower(&self, frame: &Bytes, version: i16, sim: &Sim) -> Option<Bytes> {
         let mut decoder = Decoder::new(frame.clone());
         let id = decode_response_header(&mut decoder, ApiKey::ApiVersions, version).ok()?;
         let mut response = ApiVersionsResponse::decode(&mut decoder, version).ok()?;
         for api in &mut response.api_keys {
-            if let Some((oldest, number)) = self.limits.get(&api.api_key) {
+            if let Some((key, (oldest, number))) =
+                self.limits.iter().find(|(key, _)| **key as i16 == api.api_key)
+            {
                 let older = u64::try_from(api.max_version - oldest).ok()?.max(1);
                 api.max_version = api.min_version.max(oldest + i16::try_from(number % older).ok()?);
+                sim.history().old_versions.insert(*key, api.max_version);
             }
         }
         // A cluster finalizes transaction.version 2 only if all brokers have its APIs.
         let of_transactions =
             [ApiKey::Produce, ApiKey::InitProducerId, ApiKey::EndTxn, ApiKey::TxnOffsetCommit];
-        if of_transactions.iter().any(|api| self.limits.contains_key(&(*api as i16))) {
+        if of_transactions.iter().any(|api| self.limits.contains_key(api)) {
             response.finalized_features.retain(|feature| feature.name != "transaction.version");
         }
         Some(encode_response(ApiKey::ApiVersions, version, id, &response).ok()?.to_bytes().slice(4..))
