@@ -145,7 +145,7 @@ pub struct ProducerPromises {
     pub buffer_memory: usize,
     /// `delivery.timeout.ms`.
     pub delivery_timeout: Duration,
-    /// `delivery.timeout.ms` without `linger.ms`.
+    /// `delivery.timeout.ms` without the waits that the settings cause in a healthy cluster, such as `linger.ms`.
     pub time_to_deliver: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
     pub recovery_time: Option<Duration>,

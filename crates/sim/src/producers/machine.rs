@@ -60,6 +60,11 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
             .faults
             .iter()
             .any(|kind| matches!(kind, FaultKind::AllReplaced | FaultKind::WipedCluster));
+    // A broker may close an idle connection just before linger.ms ends. As in Kafka, the backoff with its jitter then applies.
+    let reconnect_time = match world(sim).closes_idle_connections {
+        true => config.client.reconnect_backoff.mul_f64(1.2),
+        false => Duration::ZERO,
+    };
     ProducerPromises {
         acks: config.acks.to_wire(),
         is_idempotent: config.idempotence,
@@ -71,7 +76,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         max_grown_request_size: config.max_grown_request_size(),
         buffer_memory: config.buffer_memory,
         delivery_timeout: config.delivery_timeout,
-        time_to_deliver: config.delivery_timeout.saturating_sub(config.linger),
+        time_to_deliver: config.delivery_timeout.saturating_sub(config.linger + reconnect_time),
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
         failover_time: plan.failover_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)),
     }
