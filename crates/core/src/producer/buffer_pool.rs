@@ -144,14 +144,18 @@ impl BufferPool {
         taken.then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
 
+    /// Returns the part of `wanted` bytes that a new batch may insist on. The limit keeps its wait from leaving much memory unused.
+    pub(crate) fn limit_wanted(&self, wanted: usize, account: QueueId) -> usize {
+        let state = self.state.lock();
+        let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
+        // Reservations are rounded up to powers of two.
+        let most = most.checked_ilog2().map_or(0, |exponent| 1 << exponent);
+        if state.is_suspected(account) { 0 } else { wanted.min(most) }
+    }
+
     /// The number of bytes to reserve for a batch of `bytes`. Buffers have standard sizes, so that other batches can reuse them.
     pub(crate) fn charge_for(&self, bytes: usize) -> usize {
         charge_for(bytes).min(self.total.max(bytes))
-    }
-
-    /// Whether an open batch should wait for `bytes` in order to grow. The limit keeps such a wait from leaving much memory unused.
-    pub(crate) fn is_worth_waiting_for(&self, bytes: usize) -> bool {
-        bytes <= self.total / AHEAD_PART
     }
 
     /// Reserves `bytes` even if they are not free. For records that are already in the producer and are repacked, because their batch is
@@ -165,30 +169,15 @@ impl BufferPool {
     /// of their own. If the account becomes suspected during the wait and the record is `movable`, the result is a reservation of 0 bytes:
     /// the caller should try another partition.
     pub fn wait(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
-        self.enqueue(bytes, account, movable, VecDeque::push_back)
-    }
-
-    /// Like [`wait`](Self::wait), but before all other waiters. It is for a caller whose turn had come, and who needs more than it got.
-    pub(crate) fn wait_again(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
-        self.enqueue(bytes, account, movable, VecDeque::push_front)
-    }
-
-    fn enqueue(
-        self: &Arc<Self>,
-        bytes: usize,
-        account: QueueId,
-        movable: bool,
-        insert: fn(&mut VecDeque<Arc<Waiter>>, Arc<Waiter>),
-    ) -> MemoryWait {
         let waiting = Mutex::new(WaiterState::Waiting(None));
         let waiter = Arc::new(Waiter { needed: bytes, account, movable, state: waiting });
         let mut state = self.state.lock();
         if state.closed {
             *waiter.state.lock() = WaiterState::Closed;
         } else if !state.may_hold(bytes, account, self.share) {
-            insert(&mut state.parked, Arc::clone(&waiter));
+            state.parked.push_back(Arc::clone(&waiter));
         } else {
-            insert(&mut state.waiters, Arc::clone(&waiter));
+            state.waiters.push_back(Arc::clone(&waiter));
             self.grant_to_waiters(state);
         }
         MemoryWait { pool: Arc::clone(self), waiter }
@@ -440,19 +429,11 @@ impl Reservation {
     pub(crate) fn grow_batch_to(&mut self, bytes: usize) -> Option<Vec<u8>> {
         let charge = self.pool.charge_for(bytes);
         let mut state = self.pool.state.lock();
-        if charge > self.bytes && !state.take(charge - self.bytes, self.account, self.pool.share) {
+        if !state.take(charge.saturating_sub(self.bytes), self.account, self.pool.share) {
             return None;
         }
         self.bytes = self.bytes.max(charge);
         Some(state.spare.take(charge).unwrap_or_default())
-    }
-
-    /// Takes over up to `bytes` from another reservation of the same account.
-    pub(crate) fn take_from(&mut self, other: &mut Self, bytes: usize) {
-        debug_assert_eq!(self.account, other.account);
-        let bytes = bytes.min(other.bytes);
-        other.bytes -= bytes;
-        self.bytes += bytes;
     }
 
     /// Reserves memory for the expected size of the batch, as [`BufferPool::try_reserve_batch`] does.

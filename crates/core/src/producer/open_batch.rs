@@ -28,13 +28,10 @@ impl OpenBatch {
         Self { builder, memory, completer, created_at: now }
     }
 
-    /// Returns the next size of a buffer that is too small for `needed` bytes. It doubles, so that the records are rarely copied.
-    pub(super) fn next_capacity(&self, needed: usize, max_batch: usize) -> usize {
-        (self.memory.bytes() * 2).min(max_batch).max(needed)
-    }
-
-    /// Grows the buffer to `bytes`, and reserves the same amount of memory. Returns false if there is not enough memory.
-    pub(super) fn grow_to(&mut self, bytes: usize) -> bool {
+    /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves the same amount of memory.
+    /// Returns false if there is not enough memory.
+    pub(super) fn grow(&mut self, needed: usize, max_batch: usize) -> bool {
+        let bytes = (self.memory.bytes() * 2).min(max_batch).max(needed);
         let Some(buffer) = self.memory.grow_batch_to(bytes) else { return false };
         if buffer.capacity() == 0 {
             self.builder.reserve_to(self.memory.bytes());

@@ -74,6 +74,17 @@ pub(crate) struct QueueState {
     pub(crate) is_freed: bool,
 }
 
+impl QueueState {
+    /// Returns the size of the buffer that the next batch should start with: twice the last closed batch that is still queued.
+    ///
+    /// A batch is also closed when it cannot get a larger buffer. Suppose that buffer.memory is full, and that the next batch would accept
+    /// any free memory. A batch of 1 KiB is closed, and its acknowledgement frees just enough for another one. Soon all memory would be in
+    /// tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again (accumulator_74).
+    pub(crate) fn wanted_buffer(&self) -> usize {
+        self.full.back().map_or(0, |closed| (closed.builder.len() * 2).min(self.max_batch))
+    }
+}
+
 /// The result of appending a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Appended {
@@ -151,24 +162,7 @@ impl PartitionQueue {
         }
     }
 
-    /// Returns the size of the buffer that the open batch must have for a record of at most `needed` bytes. None if there is no open
-    /// batch, or its limits do not allow the record.
-    #[inline]
-    pub(crate) fn capacity_for(&self, state: &QueueState, needed: usize) -> Option<usize> {
-        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
-        let batch = state.open.as_ref()?;
-        // The first record of a batch always fits, because the batch was created for its size.
-        if batch.builder.is_empty() {
-            return Some(batch.memory.bytes());
-        }
-        let after = batch.builder.len() + needed;
-        if after > max_batch || batch.builder.record_count() >= self.max_records {
-            return None;
-        }
-        Some(if after > batch.memory.bytes() { batch.next_capacity(after, max_batch) } else { after })
-    }
-
-    /// Encodes a record into the open batch. None if there is no open batch, its limits do not allow the record, or it lacks memory.
+    /// Encodes a record into the open batch. None if there is no open batch, or it has no room.
     ///
     /// `needed` is the maximum encoded size of the record.
     #[inline]
@@ -179,12 +173,19 @@ impl PartitionQueue {
         timestamp: i64,
         needed: usize,
     ) -> Option<Appended> {
-        let capacity = self.capacity_for(state, needed)?;
+        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
         let batch = state.open.as_mut()?;
-        if capacity > batch.memory.bytes() && !batch.grow_to(capacity) {
-            return None;
-        }
         let before = batch.builder.len();
+        // The first record of a batch always fits, because the batch was created for its size.
+        if !batch.builder.is_empty() {
+            let after = before + needed;
+            if after > max_batch
+                || batch.builder.record_count() >= self.max_records
+                || (after > batch.memory.bytes() && !batch.grow(after, max_batch))
+            {
+                return None;
+            }
+        }
         let Record { key, value, headers, .. } = *record;
         let index = match record.forwarded_headers {
             None => batch.builder.append(timestamp, key, value, headers),

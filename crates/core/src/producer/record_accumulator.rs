@@ -300,15 +300,6 @@ impl RecordAccumulator {
             return self.append_to(&queues, topic, record, timestamp, now, size, memory);
         }
         let needed = size - BATCH_HEADER_LEN;
-        if let Some(missing) = self.grow_open_batch(queue, &mut state, needed, &mut memory) {
-            drop(state);
-            // The Sender may take the batch meanwhile, so the memory must also suffice for a new one.
-            let bytes = missing.max(self.pool.charge_for(size));
-            return Ok(self.needs_memory(match memory {
-                Some(_) => self.pool.wait_again(bytes, queue.id, sticky),
-                None => self.pool.wait(bytes, queue.id, sticky),
-            }));
-        }
         let mut changed = false;
         let appended = match queue.append(&mut state, record, timestamp, needed) {
             Some(appended) => appended,
@@ -319,14 +310,15 @@ impl RecordAccumulator {
                 if let Some(memory) = &mut memory {
                     memory.expect_batch_of(expected);
                 }
-                let memory = memory.or_else(|| self.pool.try_reserve_batch(size, expected, queue.id));
+                let least = size.max(self.pool.limit_wanted(state.wanted_buffer(), queue.id));
+                let memory = memory.or_else(|| self.pool.try_reserve_batch(least, expected, queue.id));
                 let Some(memory) = memory else {
                     drop(state);
-                    return Ok(self.needs_memory(self.pool.wait(
-                        self.pool.charge_for(size),
-                        queue.id,
-                        sticky,
-                    )));
+                    let wait = self.pool.wait(self.pool.charge_for(least), queue.id, sticky);
+                    // See `is_awaited`.
+                    fence(Ordering::SeqCst);
+                    self.signal.notify();
+                    return Ok(Append::NeedsMemory(wait));
                 };
                 changed = self.open_batch(queue, &mut state, memory, now) || open;
                 let Some(appended) = queue.append(&mut state, record, timestamp, needed) else {
@@ -346,39 +338,6 @@ impl RecordAccumulator {
 
         self.appended(queues, topic, partition, switch, changed || appended.became_ready);
         Ok(Append::Appended(delivery))
-    }
-
-    /// Grows the open batch if its buffer is too small for a record of `needed` bytes. Uses the `granted` memory of an earlier wait if that
-    /// suffices. Returns the number of bytes for which the caller must wait, if they are not free.
-    ///
-    /// A lack of memory must not close a small batch (accumulator_74). Suppose that the buffer is full, and that a batch of 1 KiB were
-    /// closed because it cannot get another 1 KiB. Its acknowledgement would free 1 KiB, which is just enough for the next such batch. Soon
-    /// all memory would be in tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again.
-    fn grow_open_batch(
-        &self,
-        queue: &PartitionQueue,
-        state: &mut QueueState,
-        needed: usize,
-        granted: &mut Option<Reservation>,
-    ) -> Option<usize> {
-        let capacity = queue.capacity_for(state, needed)?;
-        let batch = state.open.as_mut().filter(|batch| capacity > batch.memory.bytes())?;
-        let missing = self.pool.charge_for(capacity) - batch.memory.bytes();
-        if !self.pool.is_worth_waiting_for(missing) {
-            return None;
-        }
-        if let Some(granted) = granted.as_mut().filter(|granted| granted.bytes() >= missing) {
-            batch.memory.take_from(granted, missing);
-        }
-        if batch.grow_to(capacity) { None } else { Some(missing) }
-    }
-
-    /// Wakes the Sender, because batches must not linger while a caller waits for memory.
-    fn needs_memory(&self, wait: MemoryWait) -> Append {
-        // See `is_awaited`.
-        fence(Ordering::SeqCst);
-        self.signal.notify();
-        Append::NeedsMemory(wait)
     }
 
     /// Returns the record's partition, and whether the sticky partitioner chose it. None when the topic has

@@ -451,10 +451,10 @@ fn unhealthy_37_full_buffer_is_shared_after_a_suspicion() {
         kept.push(delivery);
         test.harness.poll();
     }
-    // The open batch waits for a larger buffer, so a little memory may be left.
+    // The next batch waits for a larger buffer, so a little memory may be left.
     let pool = Arc::clone(test.shared.accumulator().pool());
     assert!(pool.free() <= pool.total() / 8);
-    let _rest = pool.try_reserve(pool.free(), QueueId::default());
+    let rest = pool.try_reserve(pool.free(), QueueId::default());
     let mut to_healthy = try_append(&mut test, Some(0)).expect_err("the memory is full");
     let mut to_suspect = try_append(&mut test, Some(2)).expect_err("the memory is full");
     let mut keyless = try_append(&mut test, None).expect_err("the memory is full");
@@ -466,7 +466,7 @@ fn unhealthy_37_full_buffer_is_shared_after_a_suspicion() {
     for wait in [&mut to_healthy, &mut to_suspect, &mut keyless] {
         assert!(matches!(poll_once(wait), Poll::Ready(Ok(_))));
     }
-    drop((to_healthy, to_suspect, keyless));
+    drop((rest, to_healthy, to_suspect, keyless));
     assert!(test.outcomes(kept).iter().all(Result::is_ok));
     test.settle();
 }
