@@ -80,8 +80,11 @@ impl QueueState {
     /// A batch is also closed when it cannot get a larger buffer. Suppose that buffer.memory is full, and that the next batch would accept
     /// any free memory. A batch of 1 KiB is closed, and its acknowledgement frees just enough for another one. Soon all memory would be in
     /// tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again (accumulator_74).
+    ///
+    /// Behind a batch of more than half the maximum size, any buffer will do. Reserving more would only fill the memory earlier.
     pub(crate) fn wanted_buffer(&self) -> usize {
-        self.full.back().map_or(0, |closed| (closed.builder.len() * 2).min(self.max_batch))
+        let doubled = self.full.back().map_or(0, |closed| closed.builder.len() * 2);
+        if doubled <= self.max_batch { doubled } else { 0 }
     }
 }
 
