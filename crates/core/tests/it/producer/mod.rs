@@ -2,6 +2,7 @@
 
 mod decisions;
 mod deleted_partitions;
+mod full_buffer;
 mod links;
 mod metrics;
 mod results;
