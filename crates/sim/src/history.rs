@@ -42,7 +42,7 @@ pub use transactions::{
     TransactionRules,
 };
 
-/// The versions without which some feature cannot work, in Kafka's client either. Everything else must work with Kafka 2.1.
+/// The lowest version of each API with which all features work. All other APIs must work in their versions of Kafka 2.1.
 const NEEDED_VERSIONS: [(ApiKey, i16); 13] = [
     // Static members (KIP-345).
     (ApiKey::JoinGroup, 5),

@@ -144,7 +144,9 @@ impl BufferPool {
         taken.then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
 
-    /// Returns the part of `wanted` bytes that a new batch may insist on. The limit keeps its wait from leaving much memory unused.
+    /// Returns how many of the `wanted` bytes a new batch may wait for, although its first record needs fewer.
+    ///
+    /// Free memory stays unused during that wait, so the limit is small: with 32 MiB and six partitions, it is 512 KiB.
     pub(crate) fn limit_wanted(&self, wanted: usize, account: QueueId) -> usize {
         let state = self.state.lock();
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);

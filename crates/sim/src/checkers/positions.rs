@@ -60,7 +60,7 @@ struct Ownership {
     since: EventId,
     /// The offsets after the handled records.
     handled: BTreeSet<Point>,
-    /// The one that was added last.
+    /// The offset after the record that was handled last. After a seek back, it is not the highest one.
     last_handled: Option<Point>,
     /// The accepted commits.
     accepted: Vec<Point>,
