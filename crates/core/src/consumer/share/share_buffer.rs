@@ -71,6 +71,8 @@ pub(super) enum SharePhase {
 pub(super) struct ShareBuffer {
     pub(super) phase: SharePhase,
     pub(super) topics: Arc<BTreeSet<Arc<str>>>,
+    /// Whether the application has unsubscribed since the last turn. The member leaves even if it has subscribed and polled again.
+    pub(super) must_leave: bool,
     /// At most one response of each broker.
     pub(super) unread: VecDeque<AcquiredBatches>,
     /// The records of the last poll whose acknowledgement is not queued.

@@ -88,6 +88,7 @@ impl ShareHandle {
     pub fn subscribe(&self, topics: BTreeSet<Arc<str>>) {
         self.change(|buffer| {
             buffer.topics = Arc::new(topics.into_iter().collect());
+            buffer.must_leave |= buffer.topics.is_empty();
             buffer.enter(if buffer.topics.is_empty() { SharePhase::Idle } else { buffer.phase });
         });
     }

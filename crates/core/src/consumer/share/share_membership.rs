@@ -216,9 +216,9 @@ impl RequestManager<ShareState> for ShareMembership {
             self.topics = Arc::clone(&buffer.topics);
             (self.heartbeat_at, self.interval) = (turn.now, FIRST_INTERVAL);
         }
-        let phase = buffer.phase;
+        let (phase, must_leave) = (buffer.phase, std::mem::take(&mut buffer.must_leave));
         drop(buffer);
-        if phase == SharePhase::Idle {
+        if phase == SharePhase::Idle || must_leave && phase == SharePhase::Active {
             self.leave(turn);
         }
         if phase != SharePhase::Active {

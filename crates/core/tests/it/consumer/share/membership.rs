@@ -73,3 +73,13 @@ fn listener_without_find_coordinator_is_an_error() {
     let error = worker.poll().unwrap_err().to_string();
     assert!(error.contains("the port of a controller"), "{error}");
 }
+
+#[test]
+fn share_01_member_leaves_although_it_subscribes_again_at_once() {
+    let (mut worker, _) = Worker::holding(1, &[]);
+    worker.poll_nothing();
+    worker.handle.subscribe([].into());
+    worker.handle.subscribe(["t".into()].into());
+    worker.poll_nothing();
+    assert_eq!(worker.member_epochs(), [0, 1, -1, 0, 1]);
+}
