@@ -74,21 +74,34 @@ pub fn record_origin(record: &ConsumerRecord) -> RecordOrigin {
     record.origin
 }
 
-/// Owns the batches of a fetch, and decodes their records.
+/// Decodes the batches that a streaming poll has returned. The consumer's position moves with each record.
 #[derive(Debug)]
-pub struct FetchedRecords(ConsumerRecords, Cursor);
+pub struct FetchedRecords {
+    records: ConsumerRecords,
+    cursor: Cursor,
+    records_end: Option<i64>,
+}
 
 impl FetchedRecords {
     /// Starts at the first record.
     pub fn new(fetched: FetchedBatches) -> Self {
-        Self(ConsumerRecords::new(fetched), Cursor::default())
+        let records_end = fetched.records_end(fetched.from, fetched.next_offset);
+        Self { records: ConsumerRecords::new(fetched), cursor: Cursor::default(), records_end }
     }
 }
 
 impl Iterator for FetchedRecords {
     type Item = Result<ConsumerRecord>;
 
+    /// Returns None at the end, and after a seek, a pause or a revocation. The last record also passes the transaction markers behind it.
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        self.1.next(&self.0)
+        let next = self.cursor.next(&self.records);
+        let next_offset = match &next {
+            Some(Err(_)) => return next,
+            Some(Ok(record)) if Some(record.offset + 1) != self.records_end => record.offset + 1,
+            _ => self.records.next_offset,
+        };
+        if self.records.origin.advance_stream(next_offset) { next } else { None }
     }
 }

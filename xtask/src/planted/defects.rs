@@ -131,9 +131,9 @@ pub(super) const DEFECTS: &[Defect] = &[
     },
     Defect {
         name: "poll-stores-offsets",
-        file: "core/src/consumer/fetch_buffer/positions.rs",
-        original: "of.or(last_polled.as_ref()).filter(|_| !state.stores_offsets)",
-        replacement: "of.or(last_polled.as_ref()).filter(|_| !state.stores_offsets || $ON)",
+        file: "core/src/consumer/partition_offsets/mod.rs",
+        original: "fn handled(&mut self) {",
+        replacement: "$0 if $ON { (self.work_end, self.handled) = (None, self.position); }",
     },
     Defect {
         name: "missed-generation-keeps-partitions",

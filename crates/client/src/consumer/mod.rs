@@ -14,7 +14,10 @@ pub(crate) mod records;
 pub(crate) mod share;
 pub(crate) mod standalone;
 
-pub use group::{GroupControl, GroupStream, PartitionReader, Partitions, Pattern, RebalanceListener};
+pub use group::{
+    GroupControl, GroupStream, PartitionReader, Partitions, Pattern, RebalanceListener, WithCommits,
+    WithoutCommits,
+};
 pub use milena_core::consumer::group::{GroupMembershipOperation, GroupMetadata};
 pub use milena_core::consumer::share::{AcknowledgementMode, AcquireMode};
 pub use milena_core::consumer::{IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt};

@@ -45,7 +45,7 @@ pub struct ConsumerRecords {
     last_leader_epoch: Option<i32>,
     batches: Vec<AnyRecordBatch>,
     bookmark: Bookmark,
-    origin: BatchOrigin,
+    pub(crate) origin: BatchOrigin,
     record_origin: RecordOrigin,
 }
 

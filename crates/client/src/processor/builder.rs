@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::config::Acks;
+use milena_core::consumer::Handling;
 
 use super::dead_letter::DeadLetterTopic;
 use super::handler::{self, HandlerError};
@@ -13,7 +14,7 @@ use super::observer::{ProcessorEvent, ProcessorObserver};
 use super::rules::{Backoff, Order, Rules, WaitingLimit};
 use super::run::Run;
 use super::scheduler::{Scheduler, Task, TaskOutcome};
-use crate::consumer::group::GroupConsumer;
+use crate::consumer::group::{GroupConsumer, GroupControl, WithoutCommits};
 use crate::consumer::records::ConsumerRecord;
 use crate::error::{Error, Result};
 use crate::producer::client::Producer;
@@ -53,6 +54,7 @@ impl GroupConsumer {
     /// # }
     /// ```
     pub fn process(self, order: Order) -> Processor {
+        self.control().convert(Handling::Processor);
         Processor {
             consumer: self,
             order,
@@ -74,9 +76,6 @@ impl GroupConsumer {
 ///
 /// No commit passes a record until its handler has succeeded, or its dead letter is acknowledged. That holds with and without
 /// auto-commit. After a crash, records come again: a handler must be able to repeat its work.
-///
-/// The consumer's [control](GroupConsumer::control) still pauses and seeks, and its metrics include those of the processor. A pause or
-/// a seek affects only the records that are not polled yet. Do not store or commit records with it.
 #[derive(Debug)]
 #[must_use = "a processor does nothing until it is run"]
 pub struct Processor {
@@ -95,6 +94,18 @@ pub struct Processor {
 }
 
 impl Processor {
+    /// Returns a handle that can pause, seek and close from other tasks. Its metrics include those of the processor. A pause or a seek
+    /// affects only the records that are not polled yet. It has no methods that commit:
+    ///
+    /// ```compile_fail,E0599
+    /// fn skip(processor: milena::processor::Processor, record: milena::ConsumerRecord) {
+    ///     processor.control().commit_record(&record);
+    /// }
+    /// ```
+    pub fn control(&self) -> GroupControl<WithoutCommits> {
+        self.consumer.control().without_commits()
+    }
+
     /// Sets how many handlers run at the same time, for all partitions together (100). A record that waits for a retry does not count.
     pub fn concurrency(mut self, handlers: usize) -> Self {
         self.concurrency = handlers;
@@ -217,7 +228,6 @@ impl Processor {
             #[cfg(feature = "simulation")]
             observer: self.observer.clone(),
         };
-        control.require_store();
         let mut partitions = self.consumer.into_partitions();
         #[cfg_attr(not(feature = "simulation"), expect(unused_mut, reason = "only a simulation changes it"))]
         let mut run = Run::new(scheduler, control);

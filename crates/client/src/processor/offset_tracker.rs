@@ -19,7 +19,7 @@ static NEXT_TRACKER_ID: AtomicU64 = AtomicU64::new(0);
 /// use milena::processor::OffsetTracker;
 ///
 /// let mut revoked = std::pin::pin!(reader.revoked());
-/// let (mut tracker, mut tasks) = (OffsetTracker::new(reader), tokio::task::JoinSet::new());
+/// let (mut tracker, mut tasks) = (OffsetTracker::new(reader)?, tokio::task::JoinSet::new());
 /// loop {
 ///     tokio::select! {
 ///         polled = tracker.poll(), if tracker.waiting() < 1000 => {
@@ -60,12 +60,12 @@ pub struct Ticket {
 impl OffsetTracker {
     /// Takes a reader that has not polled yet.
     ///
-    /// From now on, no poll of this consumer marks records as handled, as with `enable.auto.offset.store=false`. So use a tracker for
-    /// each of its readers.
-    pub fn new(reader: PartitionReader) -> Self {
-        reader.control.require_store();
+    /// # Errors
+    /// The consumer lacks `enable.auto.offset.store=false`, so its polls would mark unfinished records as handled.
+    pub fn new(reader: PartitionReader) -> Result<Self> {
+        reader.control.check_store()?;
         let id = NEXT_TRACKER_ID.fetch_add(1, Ordering::Relaxed);
-        Self { id, reader, window: OffsetWindow::new(), safe_offset: None, error: None }
+        Ok(Self { id, reader, window: OffsetWindow::new(), safe_offset: None, error: None })
     }
 
     /// Waits for the next records. Returns None when the partition was revoked. You can still finish records and commit then.

@@ -125,6 +125,8 @@ impl TransactSession {
     /// Returns a handle that can pause partitions or end the session from other tasks.
     ///
     /// A seek in a partition of the current batch is part of its transaction: it takes effect with the commit, and an abort discards it.
+    /// To skip a record that cannot be handled, drop its batch first, and then seek. That also skips the earlier records of its partition
+    /// in that batch.
     ///
     /// Only the session commits offsets: a commit of the control fails with [`ErrorKind::Refused`], also in a rebalance listener.
     pub fn control(&self) -> GroupControl {
@@ -156,6 +158,14 @@ pub struct TransactBatch<'a> {
     records: Vec<ConsumerRecords>,
     transaction: Transaction<'a>,
     rounds: &'a TransactLoop,
+}
+
+impl Drop for TransactBatch<'_> {
+    fn drop(&mut self) {
+        if !self.transaction.producer.clock.process.is_forked() {
+            self.rounds.end_batch();
+        }
+    }
 }
 
 /// How the transaction of a [`TransactBatch`] has ended.

@@ -128,6 +128,11 @@ impl ConsumerConfig {
             .map_or(PARTITION_FETCH_BYTES, |bytes| usize::try_from(bytes).unwrap_or(0).max(1))
     }
 
+    /// Whether auto.offset.reset finds another offset when it is applied later.
+    pub(super) fn reset_depends_on_time(&self) -> bool {
+        matches!(self.offset_reset, Some(OffsetReset::Latest | OffsetReset::ByDuration(_)))
+    }
+
     /// The offset to look up when a position must be reset. None if auto.offset.reset is `none`.
     pub(super) fn reset_lookup(&self) -> Option<OffsetLookup> {
         match self.offset_reset {

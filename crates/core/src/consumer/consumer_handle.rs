@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use super::{FetchBuffer, FetchOutcome, FetchedBatches, StartAt};
+use super::{FetchBuffer, FetchOutcome, FetchedBatches, PartitionStatus, StartAt};
 use crate::client::{CallQueue, ClientHandle, Pending, Slot};
 use crate::cluster::TopicPartition;
 use crate::error::Result;
@@ -91,12 +91,23 @@ impl ConsumerHandle {
         is_assigned
     }
 
-    /// Fetches polled batches again, with all later records of their partition. For a reader that drops them to make room.
-    ///
-    /// If their topic was created again meanwhile, the partition continues by auto.offset.reset.
-    pub fn fetch_again(&self, fetched: &FetchedBatches) {
-        self.buffer.fetch_again(fetched);
+    /// Like [`seek`](Self::seek), and forgets the stored offset, as a new assignment would.
+    pub fn reassign(&self, partition: &TopicPartition, start: StartAt) -> bool {
+        let is_assigned = self.buffer.reassign(partition, start);
         self.client.signal().notify();
+        is_assigned
+    }
+
+    /// Gives a partition its own queue, also in later assignments: only a [poll](Self::poll_outcome) that names it returns its records.
+    /// `waker` is woken each time the empty queue gets something. None ends the queue. No poll of the partition may run meanwhile.
+    pub fn set_queue(&self, partition: &TopicPartition, waker: Option<Waker>) {
+        self.buffer.set_queue(partition, waker);
+        self.client.signal().notify();
+    }
+
+    /// Wakes `waker` each time an empty partition without its own queue gets something, even if no poll waits.
+    pub fn watch_main_queue(&self, waker: Waker) {
+        self.buffer.watch_main_queue(waker);
     }
 
     /// Stops returning records of a partition until it is resumed. Returns false if it is not assigned.
@@ -125,14 +136,9 @@ impl ConsumerHandle {
         self.buffer.report_ends();
     }
 
-    /// Returns the log start offset, the application's position and the high watermark. None before the first fetch.
-    pub fn position_in_log(&self, partition: &TopicPartition) -> Option<[i64; 3]> {
-        self.buffer.position_in_log(partition)
-    }
-
-    /// Returns the number of offsets and bytes in the fetches that no poll has begun to return.
-    pub fn prefetched(&self, partition: &TopicPartition) -> (i64, usize) {
-        self.buffer.prefetched(partition).unwrap_or_default()
+    /// Returns the offsets and the unread records of a partition.
+    pub fn status(&self, partition: &TopicPartition) -> PartitionStatus {
+        self.buffer.status(partition)
     }
 
     /// Returns the paused partitions.
@@ -141,16 +147,9 @@ impl ConsumerHandle {
     }
 
     /// Sets whether the application reads through a stream. If so, a poll does not move the position:
-    /// [`advance_stream`](Self::advance_stream) does.
+    /// [`advance_stream`](super::BatchOrigin::advance_stream) does.
     pub fn set_streaming(&self, is_streaming: bool) {
         self.buffer.set_streaming(is_streaming);
-    }
-
-    /// Moves the position within the records of the last poll, without a lock. Returns false after a seek, a pause or a revocation:
-    /// the stream must then drop these records.
-    #[inline]
-    pub fn advance_stream(&self, next_offset: i64) -> bool {
-        self.buffer.advance_stream(next_offset)
     }
 
     /// The offset of the next record that the application gets. None if the partition is not assigned, or its start offset is not
@@ -173,18 +172,13 @@ impl ConsumerHandle {
         self.poll_batches(None, cx)
     }
 
-    /// Like [`poll_next`](Self::poll_next), and also returns the ends of partitions.
-    pub fn poll_outcome(&self, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
-        self.poll_take(None, cx)
-    }
-
     /// Like [`poll_next`](Self::poll_next). `of` selects one partition.
     pub(super) fn poll_batches(
         &self,
         of: Option<&TopicPartition>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<FetchedBatches>>> {
-        while let Some(outcome) = ready!(self.poll_take(of, cx)) {
+        while let Some(outcome) = ready!(self.poll_outcome(of, cx)) {
             match outcome {
                 FetchOutcome::Batches(fetched) => return Poll::Ready(Some(Ok(fetched))),
                 FetchOutcome::Failed(_, error) => return Poll::Ready(Some(Err(error))),
@@ -194,7 +188,12 @@ impl ConsumerHandle {
         Poll::Ready(None)
     }
 
-    fn poll_take(&self, of: Option<&TopicPartition>, cx: &mut Context<'_>) -> Poll<Option<FetchOutcome>> {
+    /// Like [`poll_next`](Self::poll_next), and also returns the ends of partitions. `of` selects one that has its own reader or queue.
+    pub fn poll_outcome(
+        &self,
+        of: Option<&TopicPartition>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<FetchOutcome>> {
         let mut next = self.buffer.poll_take(of, self.client.signal(), cx);
         if let Poll::Ready(Some(FetchOutcome::Batches(fetched))) = &mut next {
             fetched.origin.buffer = Some(Arc::<FetchBuffer>::downgrade(&self.buffer));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use milena_protocol::{ApiKey, ErrorCode};
 
+use super::Handling;
 use crate::cluster::{Cluster, TopicPartition};
 use crate::error::{Advice, Error, ErrorKind, Fault};
 use crate::network::RequestFailure;
@@ -12,6 +13,12 @@ use crate::network::RequestFailure;
 /// A broker returned this error for the partition.
 pub(crate) fn partition_refused(partition: &TopicPartition, code: ErrorCode) -> Error {
     Error::from_code(code).at(partition).context(partition)
+}
+
+/// The leader cannot read its log. The consumer keeps fetching.
+pub(crate) fn corrupt_message(partition: &TopicPartition, offset: i64) -> Error {
+    let text = format!("the fetch of {partition} at offset {offset} has failed, and will be retried");
+    Error::from_code(ErrorCode::CORRUPT_MESSAGE).at(partition).at_offset(offset).context(text)
 }
 
 pub(crate) fn partition_missing(partition: &TopicPartition) -> Error {
@@ -91,11 +98,21 @@ pub(crate) fn commit_not_owned(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
 }
 
-/// A commit outside of the session's transactions could pass an aborted batch, or overwrite the offsets of a later one.
-pub(crate) fn commit_outside_transaction() -> Error {
-    let text =
-        "the offsets were not committed: a session commits them in its transactions, so remove this commit";
-    Error::new(ErrorKind::Refused, Fault::Caller, text)
+/// The call does not fit the way in which the consumer's records become handled.
+pub(crate) fn wrong_handling(call: &str, handling: Handling) -> Error {
+    let reason = match handling {
+        Handling::NextPoll => {
+            "each poll marks the records before it as handled, so set `enable.auto.offset.store=false`"
+        }
+        Handling::Store | Handling::Librdkafka { .. } => "the program stores its offsets",
+        Handling::Processor => {
+            "a processor commits the records that its handlers have finished, so remove this call"
+        }
+        Handling::Transaction => {
+            "a session commits offsets in its transactions and rewinds after an abort, so remove this call"
+        }
+    };
+    Error::new(ErrorKind::Refused, Fault::Caller, format!("cannot {call}: {reason}"))
 }
 
 /// The offset is of a deleted topic. It would skip records of the new topic with that name.

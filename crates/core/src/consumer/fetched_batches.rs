@@ -17,7 +17,7 @@ use milena_protocol::records::{
 use super::{ConsumerConfig, FetchId, FetchPosition, FetchStart};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
-use crate::sync::Mutex;
+use crate::sync::{AtomicI64, Mutex, Ordering};
 
 /// The maximum size of a decompressed batch in bytes.
 pub const DECOMPRESSED_MAX: usize = 256 << 20;
@@ -97,14 +97,20 @@ impl FetchedBatches {
     }
 
     /// Returns the bytes that count for the limits of memory.
-    pub fn memory(&self) -> usize {
+    pub(super) fn memory(&self) -> usize {
         self.memory
     }
 
     /// Returns the batches from an offset on, without a decompressed one.
-    #[must_use]
-    pub fn rest_from(&self, offset: i64) -> Self {
-        Self { bookmark: Bookmark::default(), origin: self.origin.clone(), ..self.part(offset, i64::MAX) }
+    pub(super) fn rest_from(&self, offset: i64) -> Self {
+        Self { bookmark: Bookmark::default(), ..self.part(offset, i64::MAX) }
+    }
+
+    /// Returns the offset after the last record in a range, as far as the headers of verified batches show it. None if it has no record.
+    pub fn records_end(&self, from: i64, to: i64) -> Option<i64> {
+        let before = &self.batches[..self.batches.partition_point(|batch| batch.base_offset() < to)];
+        let mut within = before.iter().rev().take_while(|batch| batch.next_offset() > from);
+        Some(within.find(|batch| records_between(batch, from, to) > 0)?.next_offset().min(to))
     }
 
     /// Notes the response that the batches are slices of. Small ones are copied.
@@ -335,6 +341,29 @@ fn is_visible(batch: &RecordBatch, aborted: &mut BTreeSet<i64>) -> bool {
 pub struct BatchOrigin {
     pub(super) buffer: Option<Weak<dyn StopPartition>>,
     pub(super) id: FetchId,
+    pub(super) lease: Option<StreamLease>,
+}
+
+/// A stream takes many records in a poll, but returns them one by one. It shares the offset of the next one with the buffer, so that the
+/// position follows without a lock, and so that a seek, a pause or a revocation can take the rest back.
+#[derive(Clone, Debug)]
+pub(super) struct StreamLease(Arc<AtomicI64>);
+
+impl StreamLease {
+    const ENDED: i64 = i64::MAX;
+
+    pub(super) fn new(next_offset: i64) -> Self {
+        Self(Arc::new(AtomicI64::new(next_offset)))
+    }
+
+    pub(super) fn next_offset(&self) -> i64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Stops the stream. Returns the offset of the first record that it has not returned.
+    pub(super) fn end(self) -> i64 {
+        self.0.swap(Self::ENDED, Ordering::Relaxed)
+    }
 }
 
 /// The topic and the assignment from which a record was read. The default is that of an offset without a record.
@@ -365,6 +394,14 @@ pub(super) trait StopPartition: Send + Sync {
 }
 
 impl BatchOrigin {
+    /// Moves the position within the records of a [stream's](super::ConsumerHandle::set_streaming) poll, without a lock. Returns false after
+    /// a seek, a pause or a revocation: the stream must then drop these records.
+    #[inline]
+    pub fn advance_stream(&self, next_offset: i64) -> bool {
+        let Some(lease) = &self.lease else { return false };
+        lease.0.fetch_max(next_offset, Ordering::Relaxed) != StreamLease::ENDED
+    }
+
     /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (consumer_27).
     ///
     /// Does nothing if the partition has had a seek or a new assignment since the poll.
@@ -392,7 +429,7 @@ const SEARCH_BYTES_PER_PARTITION: usize = 1 << 10;
 
 /// Decides when a holder of unread batches searches for [`SparseResponses`].
 #[derive(Debug, Default)]
-pub struct ResponseCompactor {
+pub(super) struct ResponseCompactor {
     newest_number: u64,
     /// The size of the responses since the last search.
     received_bytes: usize,
@@ -400,7 +437,7 @@ pub struct ResponseCompactor {
 
 impl ResponseCompactor {
     /// Returns whether to search before `next` is queued. A search in the middle of a response would take that for a sparse one.
-    pub fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
+    pub(super) fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
         let Some(response) = next.response.filter(|response| response.number > self.newest_number) else {
             return false;
         };
@@ -416,11 +453,11 @@ impl ResponseCompactor {
 
 /// The responses of which less than half is still needed.
 #[derive(Debug)]
-pub struct SparseResponses(BTreeSet<SharedResponse>);
+pub(super) struct SparseResponses(BTreeSet<SharedResponse>);
 
 impl SparseResponses {
     /// Searches all batches of a holder. Leaves out the newest such response of each broker: the application may be reading it.
-    pub fn find<'a>(held: impl Iterator<Item = &'a FetchedBatches>) -> Self {
+    pub(super) fn find<'a>(held: impl Iterator<Item = &'a FetchedBatches>) -> Self {
         let mut needed: BTreeMap<SharedResponse, usize> = BTreeMap::new();
         for (response, size) in held.filter_map(|fetched| Some((fetched.response?, fetched.size))) {
             *needed.entry(response).or_default() += size;
@@ -430,13 +467,11 @@ impl SparseResponses {
         Self(sparse.map(|(response, _)| response).filter(|response| !nodes.insert(response.node)).collect())
     }
 
-    /// Copies batches if they are part of such a response. Returns whether they were.
-    pub fn release(&self, fetched: &mut FetchedBatches) -> bool {
-        let is_sparse = fetched.response.is_some_and(|response| self.0.contains(&response));
-        if is_sparse {
+    /// Copies batches if they are part of such a response.
+    pub(super) fn release(&self, fetched: &mut FetchedBatches) {
+        if fetched.response.is_some_and(|response| self.0.contains(&response)) {
             fetched.leave_response();
         }
-        is_sparse
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use milena_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
 use milena_protocol::messages::{FetchRequest, FetchResponse};
-use milena_protocol::records::RecordsError;
 use milena_protocol::{ErrorCode, Uuid, VersionRange};
 
 use super::consumer_handle::CLOSE_TIMEOUT;
@@ -138,7 +137,7 @@ impl Fetcher {
         let Some(known) = turn.state.subscription.get(partition) else { return };
         let topic_id = known.wanted_topic_id(&partition.topic, turn.client.metadata.cluster());
         if known.topic_id.is_zero() {
-            turn.state.buffer.note_topic_id(partition, topic_id);
+            turn.state.buffer.note_topic_id(known.id, partition, topic_id);
         }
         if !turn.state.subscription.update_topic_id(partition, topic_id) {
             turn.poll_again |= turn.state.subscription.has_unpositioned();
@@ -363,10 +362,10 @@ fn handle_partition(
             tracing::warn!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);
         }
-        // If the leader cannot read its disk, a retry does not help.
+        // The leader may be unable to read its disk for a long time, so the application must learn of it. But another leader may succeed.
         ErrorCode::CORRUPT_MESSAGE => {
-            let source = RecordsError::Malformed { what: "the broker has returned CORRUPT_MESSAGE" };
-            return turn.state.fail(partition, Error::of_records(partition, position.offset, &source));
+            turn.state.report(partition, errors::corrupt_message(partition, position.offset));
+            return retry_later(partition, turn);
         }
         code if code.is_retriable() => {
             tracing::debug!(%partition, %code, "the fetch failed and will be retried");

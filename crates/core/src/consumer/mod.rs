@@ -4,7 +4,8 @@
 //!
 //! Start with [`ConsumerHandle`]. The application changes its partitions in the `FetchBuffer`, and takes its records from there. The
 //! driver follows in the `SubscriptionState`: the `OffsetsManager` finds and validates the position of each partition, and the `Fetcher`
-//! then fills the buffer. Members of share groups have a buffer and managers of their own, see [`share`].
+//! then fills the buffer. The `PartitionOffsets` of each partition decide what commits contain.
+//! Members of share groups have a buffer and managers of their own, see [`share`].
 
 mod config;
 mod consumer_handle;
@@ -18,6 +19,7 @@ pub mod group;
 mod missing_topics;
 mod offset_query;
 mod offsets_manager;
+mod partition_offsets;
 pub mod share;
 mod start_at;
 mod subscription_state;
@@ -27,11 +29,11 @@ use std::sync::Arc;
 pub use crate::requests::OffsetAndTimestamp;
 pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
-pub use fetch_buffer::FetchOutcome;
+pub use fetch_buffer::{FetchOutcome, PartitionStatus};
 pub use fetched_batches::{
-    BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, ResponseCompactor,
-    SparseResponses, leader_epoch_of,
+    BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of,
 };
+pub use partition_offsets::Handling;
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
 use crate::client::{CallQueue, ClientEngine};
@@ -44,6 +46,7 @@ use fetch_buffer::FetchBuffer;
 use fetcher::Fetcher;
 use group::{GroupMetadata, MemberState};
 use offsets_manager::OffsetsManager;
+use partition_offsets::PartitionOffsets;
 use subscription_state::{FetchId, FetchPosition, FetchStart, FetchState, SubscriptionState};
 
 /// The maximum number of requests in flight to one broker: one fetch, and lookups of offsets.

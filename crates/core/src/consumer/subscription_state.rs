@@ -18,7 +18,7 @@ use crate::time::Instant;
 const OLDER_EPOCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Identifies an assignment or seek of a partition. Records that were fetched for an earlier one are dropped.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FetchId(u64);
 
 impl FetchId {
@@ -52,7 +52,7 @@ pub(super) struct WantedFetch {
 }
 
 /// The position in a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FetchPosition {
     pub(super) offset: i64,
     /// The leader epoch of the batch before `offset`, if known. [`FetchState::AwaitValidation`] checks it.

@@ -48,14 +48,9 @@ pub(super) fn broker(
 }
 
 /// Passes each offset of a poll to `handle`. A stream stops when its records are taken back.
-pub(super) fn for_each_record(
-    consumer: &ConsumerHandle,
-    fetched: &FetchedBatches,
-    is_stream: bool,
-    mut handle: impl FnMut(i64),
-) {
+pub(super) fn for_each_record(fetched: &FetchedBatches, is_stream: bool, mut handle: impl FnMut(i64)) {
     for offset in fetched.from..fetched.next_offset {
-        if is_stream && !consumer.advance_stream(offset + 1) {
+        if is_stream && !fetched.origin.advance_stream(offset + 1) {
             return;
         }
         handle(offset);
@@ -112,7 +107,7 @@ fn read_all(consumer: &ConsumerHandle, changes: &Cell<Changes>, next: &Cell<[i64
         };
         let fetched = fetched.unwrap();
         let id = fetched.partition.partition as usize;
-        for_each_record(consumer, &fetched, is_stream, |offset| {
+        for_each_record(&fetched, is_stream, |offset| {
             let (mut expected, after) = (next.get(), changes.get());
             // A poll returns its records at once, and a stream one by one.
             if id == 0 && (is_stream || offset == fetched.from) {

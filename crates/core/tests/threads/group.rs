@@ -222,7 +222,7 @@ impl Application {
     /// Handles the records of a poll. Closes the consumer after the last record of the topic.
     fn handle_records(&self, fetched: &FetchedBatches) {
         let id = fetched.partition.partition as usize;
-        for_each_record(self.handle.consumer(), fetched, self.style == Style::Stream, |offset| {
+        for_each_record(fetched, self.style == Style::Stream, |offset| {
             let known = self.progress.borrow()[id];
             assert!(known.is_owned, "{:?} gets {offset} of a revoked partition", self.style);
             let is_expected = known.next.map_or(offset <= known.handled, |next| offset == next);

@@ -15,9 +15,9 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use self::calls::{CommitMode, Consumer};
+use super::assignment::Assignment;
 use super::member::ConsumerCore;
-use super::partition::ReadStop;
-use super::queues::FetchQueues;
+use super::queues::{FetchQueue, ReadStop};
 use crate::background::{CLOSE_TIMEOUT, ExitDelay};
 use crate::client::{Client, ClientEvent};
 use crate::config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel};
@@ -78,7 +78,7 @@ impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
 impl<C: ConsumerContext> BaseConsumer<C> {
     /// Runs the callbacks that are due, and returns the next record or error. None after the timeout.
     pub fn poll<T: Into<Timeout>>(&self, timeout: T) -> Option<KafkaResult<BorrowedMessage<'_>>> {
-        self.wait_for_next(None, self.polls(), timeout.into())
+        self.wait_for_next(&self.core.main_queue, timeout.into())
     }
 
     /// Iterates over the records and errors. Blocks, and never ends.
@@ -95,15 +95,14 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             return None;
         }
         let name = (partition >= 0).then(|| TopicPartition::new(topic, partition))?;
-        let notifier = self.core.queues.lock().split(&name);
-        self.core.start_distributor(&self.client.native);
-        Some(PartitionQueue { consumer: Arc::clone(self), name, notifier })
+        let queue = self.core.assignment.lock().split(&name);
+        Some(PartitionQueue { consumer: Arc::clone(self), name, queue })
     }
 
     /// Sets a function that is called when a poll may have work. It runs on any thread, and must not call the consumer.
     pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
         self.polls().set_callback(callback);
-        self.core.start_distributor(&self.client.native);
+        self.core.group().consumer().watch_main_queue(Arc::clone(&self.core.events.notifier).into());
         self.polls().notify();
     }
 
@@ -114,6 +113,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
         let Some(consumer) = self.consumer.lock().take() else { return Ok(()) };
         let mut assignment = self.core.assignment();
+        // Other threads may still read their queues, and a commit in the hook would lack those records.
+        for name in assignment.partitions() {
+            self.core.group().consumer().pause(name);
+        }
         // A second panic would abort the process.
         if self.core.group().is_member() && assignment.count() > 0 && !std::thread::panicking() {
             self.context().rebalance(
@@ -152,36 +155,32 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     fn wait_for_next(
         &self,
-        split: Option<&TopicPartition>,
-        notifier: &Notifier,
+        queue: &FetchQueue,
         timeout: Timeout,
     ) -> Option<KafkaResult<BorrowedMessage<'_>>> {
-        let next = self.try_next(split);
+        let next = self.try_next(queue);
         if next.is_some() || timeout.duration().is_zero() {
             next
         } else {
-            notifier.wait(timeout.deadline(), || self.try_next(split))
+            queue.notifier.wait(timeout.deadline(), || self.try_next(queue))
         }
     }
 
     /// Polls a partition queue or the main queue, without waiting.
-    pub(super) fn try_next(
-        &self,
-        split: Option<&TopicPartition>,
-    ) -> Option<KafkaResult<BorrowedMessage<'_>>> {
+    pub(super) fn try_next(&self, queue: &FetchQueue) -> Option<KafkaResult<BorrowedMessage<'_>>> {
         if self.client.is_forked() {
             return Some(Err(KafkaError::MessageConsumptionFatal(RDKafkaErrorCode::Fatal)));
         }
-        if split.is_none()
+        if queue.partition.is_none()
             && self.polls().is_notified()
             && let Err(error) = self.run_callbacks()
         {
             return Some(Err(error));
         }
-        if split.is_some() && self.core.take_stalled_rebalance() && !self.callbacks.is_locked() {
+        if queue.partition.is_some() && self.core.take_stalled_rebalance() && !self.callbacks.is_locked() {
             self.report_stalled_rebalance();
         }
-        Some(match self.core.pop(split)? {
+        Some(match self.core.pop(queue)? {
             Ok(record) => Ok(BorrowedMessage::new(record, None)),
             Err(ReadStop::End(partition)) => Err(KafkaError::PartitionEOF(partition)),
             Err(ReadStop::Failed(error)) => {
@@ -312,17 +311,17 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     pub(super) fn commit_with(
         &self,
         mode: CommitMode,
-        offsets: impl FnOnce(&FetchQueues) -> RecordOffsets,
+        offsets: impl FnOnce(&Assignment) -> KafkaResult<RecordOffsets>,
     ) -> KafkaResult<()> {
         self.core.check_group().map_err(KafkaError::ConsumerCommit)?;
-        let mut queues = self.core.queues.lock();
-        let offsets = offsets(&queues);
+        let mut assignment = self.core.assignment.lock();
+        let offsets = offsets(&assignment)?;
         if matches!(mode, CommitMode::Async) {
-            self.core.commit_async(&mut queues, offsets);
+            self.core.commit_async(&mut assignment, offsets);
             return Ok(());
         }
-        let Some(commit) = self.core.commit(&mut queues, offsets) else { return Ok(()) };
-        drop(queues);
+        let Some(commit) = self.core.commit(&mut assignment, offsets) else { return Ok(()) };
+        drop(assignment);
         let result = self.client.wait(self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT), commit);
         result
             .and_then(Result::ok)
@@ -388,26 +387,26 @@ impl<'a, C: ConsumerContext> IntoIterator for &'a BaseConsumer<C> {
 /// The records of one partition. When it is dropped, the consumer's polls return them again.
 pub struct PartitionQueue<C: ConsumerContext> {
     pub(super) consumer: Arc<BaseConsumer<C>>,
-    pub(super) name: TopicPartition,
-    pub(super) notifier: Arc<Notifier>,
+    name: TopicPartition,
+    pub(super) queue: Arc<FetchQueue>,
 }
 
 impl<C: ConsumerContext> PartitionQueue<C> {
     /// Returns the next record or error. None after the timeout.
     pub fn poll<T: Into<Timeout>>(&self, timeout: T) -> Option<KafkaResult<BorrowedMessage<'_>>> {
-        self.consumer.wait_for_next(Some(&self.name), &self.notifier, timeout.into())
+        self.consumer.wait_for_next(&self.queue, timeout.into())
     }
 
     /// Sets a function that is called when the empty queue gets records. It runs on any thread, and must not call the consumer.
     pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
-        self.notifier.set_callback(callback);
+        self.queue.notifier.set_callback(callback);
     }
 }
 
 impl<C: ConsumerContext> Drop for PartitionQueue<C> {
     fn drop(&mut self) {
         if !self.consumer.core.events.process.is_forked() {
-            self.consumer.core.queues.lock().join(&self.name);
+            self.consumer.core.assignment.lock().join(&self.name);
         }
     }
 }

@@ -1,31 +1,26 @@
 //! [`ConsumerCore`]: a consumer without its context. It has the subscription and the assignment, and runs the timers.
 
 use std::collections::BTreeSet;
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
 use milena::consumer::{GroupControl, GroupMetadata};
 use milena::metadata::MetadataWatch;
 use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
+use milena_core::consumer::Handling;
 use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
 use parking_lot::Mutex;
 use regex_lite::Regex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::partition::{ConsumedPartition, ReadResult};
-use super::queues::FetchQueues;
+use super::assignment::Assignment;
+use super::queues::{FetchQueue, ReadResult};
 use crate::client::{ClientEvent, EventQueue, NativeClient};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
-use crate::notifier::Notifier;
 use crate::statistics::ConsumerGroup;
-use crate::{Statistics, TopicPartitionList};
-
-/// While the queues are full, a partition that is not read for this time loses its records.
-const EVICTION_INTERVAL: Duration = Duration::from_millis(250);
+use crate::{Offset, Statistics, TopicPartitionList};
 
 /// A rebalance that has waited for the main queue at this many checks is reported. That is half of max.poll.interval.ms at most.
 const STALLED_CHECKS: u32 = 2;
@@ -33,7 +28,8 @@ const STALLED_CHECKS: u32 = 2;
 pub(super) struct ConsumerCore {
     pub(super) control: GroupControl,
     metadata: MetadataWatch,
-    pub(super) queues: Mutex<FetchQueues>,
+    pub(super) assignment: Mutex<Assignment>,
+    pub(super) main_queue: FetchQueue,
     pub(super) subscription: Mutex<Vec<String>>,
     pub(super) events: Arc<EventQueue>,
     pub(super) runtime: Handle,
@@ -52,11 +48,14 @@ pub(super) struct ConsumerCore {
 impl ConsumerCore {
     pub(super) fn start(consumer: &GroupConsumer, client: &NativeClient) -> Arc<Self> {
         let (config, control) = (&client.config, consumer.control());
-        let queues = Mutex::new(FetchQueues::new(engines::group_core(&control).consumer(), client));
+        let group = engines::group_core(&control);
+        group.convert(Handling::Librdkafka { stores_on_delivery: config.flag("enable.auto.offset.store") });
+        let assignment = Mutex::new(Assignment::new(group.consumer(), config));
         let core = Arc::new(Self {
             control,
             metadata: consumer.metadata(),
-            queues,
+            assignment,
+            main_queue: FetchQueue::new(None, Arc::clone(&client.events.notifier)),
             subscription: Mutex::default(),
             events: Arc::clone(&client.events),
             runtime: client.runtime.clone(),
@@ -74,7 +73,7 @@ impl ConsumerCore {
         }
         let (committer, checker) = (Arc::clone(&core), Arc::clone(&core));
         client.repeat(config.millis("auto.commit.interval.ms"), move || {
-            committer.auto_commit(&mut committer.queues.lock(), |_| true);
+            committer.auto_commit(&mut committer.assignment.lock(), |_| true);
         });
         client.repeat(config.millis("max.poll.interval.ms") / 4, move || checker.check_polls());
         core.events.notifier.notify();
@@ -128,7 +127,7 @@ impl ConsumerCore {
             self.stalled_checks.store(0, Ordering::Relaxed);
         }
         self.events.notifier.notify();
-        self.queues.lock().wake_partition_queues();
+        self.assignment.lock().wake_partition_queues();
     }
 
     /// Returns whether a rebalance has waited long for a poll of the main queue. If so, the count begins again.
@@ -137,27 +136,25 @@ impl ConsumerCore {
             && self.stalled_checks.swap(0, Ordering::Relaxed) >= STALLED_CHECKS
     }
 
-    /// Takes the next record of a partition queue, or of the main queue.
-    pub(super) fn pop(&self, split: Option<&TopicPartition>) -> Option<ReadResult> {
+    /// Takes the next record of a queue.
+    pub(super) fn pop(&self, queue: &FetchQueue) -> Option<ReadResult> {
         self.has_polled.store(true, Ordering::Relaxed);
-        let mut queues = self.queues.lock();
-        if queues.is_leaving() {
-            return None;
-        }
+        let mut decoder = queue.decoder.lock();
         loop {
-            let now = queues.recent_time.get(|| engines::now(&self.control));
-            if !self.group().is_readable(now)
-                && self.group().poll_readable(&Context::from_waker(&queues.waker_of(split)), now).is_pending()
-            {
-                return None;
+            let now = decoder.recent_time.get(|| engines::now(&self.control));
+            if !self.group().is_readable(now) {
+                let waker = Waker::from(Arc::clone(&queue.notifier));
+                if self.group().poll_readable(&Context::from_waker(&waker), now).is_pending() {
+                    return None;
+                }
             }
-            if let Some(name) = split {
-                return Some(queues.pop(name)?.0);
+            if let Some(next) = decoder.next() {
+                return Some(next);
             }
-            let next = queues.pop_main();
-            if next.is_some() || queues.distributor.is_some() || !queues.fill() {
-                return next;
-            }
+            *decoder = match self.assignment.lock().next_fetch(queue)? {
+                Ok(next) => next,
+                Err(stop) => return Some(Err(stop)),
+            };
             self.note_poll();
         }
     }
@@ -170,36 +167,6 @@ impl ConsumerCore {
         self.note_poll();
         let Poll::Ready(event) = event else { return None };
         event
-    }
-
-    /// From now on a task fills the queues, so that each one gets its records without polls of the others.
-    pub(super) fn start_distributor(self: &Arc<Self>, client: &NativeClient) {
-        let (core, notifier) = (Arc::clone(self), Arc::<Notifier>::default());
-        match &mut self.queues.lock().distributor {
-            Some(_) => return,
-            none => *none = Some(Arc::clone(&notifier).into()),
-        }
-        client.spawn(async move {
-            loop {
-                let notified = poll_fn(|cx| notifier.poll(cx, || notifier.take_notification().then_some(())));
-                if !core.distribute() {
-                    notified.await;
-                } else if tokio::time::timeout(EVICTION_INTERVAL, notified).await.is_err() {
-                    core.queues.lock().evict_idle();
-                }
-                // The thread also serves other clients.
-                tokio::task::yield_now().await;
-            }
-        });
-    }
-
-    /// Fills the queues. Returns whether they are full.
-    fn distribute(&self) -> bool {
-        let mut queues = self.queues.lock();
-        while !queues.is_full() && queues.fill() {
-            self.group().release_records();
-        }
-        queues.is_full()
     }
 
     async fn report_missing_topics(self: Arc<Self>) {
@@ -228,7 +195,7 @@ impl ConsumerCore {
     }
 
     pub(super) fn is_reading(&self) -> bool {
-        self.is_managed() || !self.queues.lock().partitions.is_empty()
+        self.is_managed() || !self.assignment.lock().partitions.is_empty()
     }
 
     pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str]) -> KafkaResult<()> {
@@ -239,7 +206,6 @@ impl ConsumerCore {
         }
         *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
         self.group().select(Some(selection));
-        self.queues.lock().set_leaving(false);
         self.note_poll();
         Ok(())
     }
@@ -249,7 +215,6 @@ impl ConsumerCore {
             return;
         }
         if self.is_managed() {
-            self.queues.lock().set_leaving(true);
             self.subscription.lock().clear();
             self.group().select(None);
         }
@@ -257,7 +222,7 @@ impl ConsumerCore {
 
     pub(super) fn assignment(&self) -> TopicPartitionList {
         TopicPartitionList::of(
-            self.queues.lock().partitions.iter().map(|(name, partition)| (name.clone(), partition.start)),
+            self.assignment.lock().partitions.iter().map(|(name, (start, _))| (name.clone(), *start)),
         )
     }
 
@@ -271,33 +236,34 @@ impl ConsumerCore {
     ) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let (is_managed, core) = (self.is_managed(), self.group().consumer());
-        let queues = &mut *self.queues.lock();
-        if added.partitions().any(|name| queues.partitions.contains_key(name) && !is_removed(name)) {
+        let assignment = &mut *self.assignment.lock();
+        if added.partitions().any(|name| assignment.partitions.contains_key(name) && !is_removed(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Conflict.c_name()));
         }
-        self.start_deferred_commits(queues);
-        self.auto_commit(queues, &is_removed);
-        for name in Vec::from_iter(queues.partitions.keys().filter(|name| is_removed(name)).cloned()) {
-            queues.remove(&name);
-            core.pause(&name);
+        // The pause comes first, so that no other thread gets a record that the commit lacks.
+        for name in assignment.partitions.keys().filter(|name| is_removed(name)) {
+            core.pause(name);
         }
+        self.start_deferred_commits(assignment);
+        self.auto_commit(assignment, &is_removed);
+        assignment.partitions.retain(|name, _| !is_removed(name));
         let added = Vec::from_iter(added.offsets().filter(|(name, _)| name.partition >= 0));
-        queues
-            .partitions
-            .extend(added.iter().map(|&(name, start)| (name.clone(), ConsumedPartition::new(start))));
+        for &(name, start) in &added {
+            let start = if start == Offset::Invalid { Offset::Stored } else { start };
+            assignment.partitions.insert(name.clone(), (start, Arc::default()));
+        }
         if !is_managed {
-            queues.set_leaving(false);
             core.assign(
-                queues
+                assignment
                     .partitions
                     .iter()
-                    .map(|(name, partition)| (name.clone(), partition.start.to_start()))
+                    .map(|(name, (start, _))| (name.clone(), start.to_start()))
                     .collect(),
             );
         }
         for (name, start) in added {
             // A partition may be lost while its callback runs. The next callback then revokes it.
-            if !queues.start(name, start) {
+            if !assignment.start(name, start) {
                 self.events.push(ClientEvent::Reason(format!(
                     "{name} is not read, because the group has not assigned it to this member"
                 )));
@@ -309,16 +275,8 @@ impl ConsumerCore {
     pub(super) fn statistics(&self, client: &NativeClient) -> Statistics {
         let metrics = self.control.metrics();
         let mut statistics = client.statistics(&self.metadata, &metrics);
-        let queues = self.queues.lock();
-        for (name, partition) in &queues.partitions {
-            if let Some(out) = statistics.partition_mut(name) {
-                partition.describe(self.group().consumer().position_in_log(name), out);
-                let (records, bytes) = self.group().consumer().prefetched(name);
-                out.fetchq_cnt += records;
-                out.fetchq_size += bytes as u64;
-                out.next_offset += records;
-            }
-        }
+        let assignment = self.assignment.lock();
+        assignment.describe(&mut statistics);
         let join_state = match (self.group().is_member(), self.control.group_metadata().generation) {
             (false, _) => "init",
             (true, ..=0) => "wait-join",
@@ -330,7 +288,7 @@ impl ConsumerCore {
             join_state: join_state.to_owned(),
             rebalance_age: (metrics.get("last-rebalance-seconds-ago").unwrap_or(0.0).max(0.0) * 1e3) as i64,
             rebalance_cnt: metrics.get("rebalance-total").unwrap_or(0.0) as i64,
-            assignment_size: queues.partitions.len() as i32,
+            assignment_size: assignment.partitions.len() as i32,
             ..Default::default()
         });
         statistics

@@ -1,12 +1,12 @@
 //! The consumers.
 //!
-//! Start with [`BaseConsumer`]: its polls run the callbacks of a [`ConsumerContext`]. Below it, a `ConsumerCore` has the subscription, the
-//! assignment and the offsets, and `FetchQueues` the unread records, within the limit for memory.
+//! Start with [`BaseConsumer`]: its polls run the callbacks of a [`ConsumerContext`]. Below it, a `ConsumerCore` has the subscription and the
+//! program's `Assignment`. The unread records and all offsets are in Milena's consumer, from which each `FetchQueue` reads like a stream.
 
+mod assignment;
 pub mod base_consumer;
 mod commits;
 mod member;
-mod partition;
 mod queues;
 pub mod stream_consumer;
 

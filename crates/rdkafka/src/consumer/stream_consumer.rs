@@ -7,27 +7,25 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_core::Stream;
-use milena::TopicPartition;
 
 use super::base_consumer::PartitionQueue;
+use super::queues::FetchQueue;
 use super::{BaseConsumer, Consumer, ConsumerContext, DefaultConsumerContext};
 use crate::ClientConfig;
 use crate::config::{FromClientConfig, FromClientConfigAndContext};
 use crate::error::KafkaResult;
 use crate::message::BorrowedMessage;
-use crate::notifier::Notifier;
 use crate::util::DefaultRuntime;
 
 /// The records and errors of a queue. It never ends, and dropping it loses no record.
 pub struct MessageStream<'a, C: ConsumerContext> {
     consumer: &'a BaseConsumer<C>,
-    split: Option<&'a TopicPartition>,
-    notifier: &'a Notifier,
+    queue: &'a FetchQueue,
 }
 
 impl<'a, C: ConsumerContext> MessageStream<'a, C> {
     fn poll_message(&self, cx: &Context<'_>) -> Poll<KafkaResult<BorrowedMessage<'a>>> {
-        self.notifier.poll(cx, || self.consumer.try_next(self.split))
+        self.queue.notifier.poll(cx, || self.consumer.try_next(self.queue))
     }
 }
 
@@ -63,7 +61,7 @@ impl<C: ConsumerContext + 'static, R> FromClientConfigAndContext<C> for StreamCo
 impl<C: ConsumerContext, R> StreamConsumer<C, R> {
     /// Returns the records as a stream. If there are several streams, each record goes to one of them.
     pub fn stream(&self) -> MessageStream<'_, C> {
-        MessageStream { consumer: &self.0, split: None, notifier: self.0.polls() }
+        MessageStream { consumer: &self.0, queue: &self.0.core.main_queue }
     }
 
     /// Waits for the next record or error. If this future is dropped, no record is lost.
@@ -100,8 +98,8 @@ pub struct StreamPartitionQueue<C: ConsumerContext, R = DefaultRuntime> {
 impl<C: ConsumerContext, R> StreamPartitionQueue<C, R> {
     /// Returns the records as a stream.
     pub fn stream(&self) -> MessageStream<'_, C> {
-        let PartitionQueue { consumer, name, notifier } = &self.queue;
-        MessageStream { consumer, split: Some(name), notifier }
+        let PartitionQueue { consumer, queue, .. } = &self.queue;
+        MessageStream { consumer, queue }
     }
 
     /// Waits for the next record or error. If this future is dropped, no record is lost.

@@ -163,9 +163,9 @@ fn rdkafka_17_unread_queue_does_not_stop_the_others() {
     }
 }
 
-/// The records of the new topic fill the queue, so the consumer drops them, and the unread ones of the old topic.
+/// The records of the new topic fill the queue behind the unread ones of the old topic.
 #[test]
-fn rdkafka_17_evicted_queue_skips_no_record_of_a_new_topic() {
+fn rdkafka_17_full_queue_skips_no_record_of_a_new_topic() {
     let cluster = TestCluster::new(1, 1);
     cluster.fill(1, 3, 1);
     let properties = [("queued.max.messages.kbytes", "20"), ("statistics.interval.ms", "5")];
@@ -185,8 +185,10 @@ fn rdkafka_17_evicted_queue_skips_no_record_of_a_new_topic() {
     milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
     cluster.0.create_topic("t", 1, 1).unwrap();
     cluster.fill(1, 5, 9_000);
-    wait_for_unread(0);
-    assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 0);
+    wait_for_unread(3);
+    for offset in [1, 2, 0, 1, 2, 3, 4] {
+        assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), offset);
+    }
 }
 
 /// The topic has 12 MB. The bytes from the sockets show how much the consumer holds.
@@ -296,4 +298,49 @@ fn rdkafka_60_commit_of_stored_offsets_does_not_undo_a_later_one() {
     consumer.commit_consumer_state(CommitMode::Sync).unwrap();
     drop(consumer);
     assert_eq!(cluster.committed(), Offset::Offset(7));
+}
+
+#[test]
+fn consumer_27_partition_continues_after_corrupt_message() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    let corrupt = RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_MSG;
+    cluster.0.request_errors(RDKafkaApiKey::Fetch, &[corrupt; 2]);
+    let consumer = cluster.consumer(1, &[]);
+    assert_eq!(consumer.poll(LONG).unwrap().unwrap_err(), KafkaError::MessageConsumption(corrupt.into()));
+    assert_eventually(|| matches!(consumer.poll(SHORT), Some(Ok(message)) if message.offset() == 0));
+}
+
+/// The 16 partitions have 640 kB together, and the limit has room for a few of their fetches.
+#[test]
+fn rdkafka_17_full_queues_fetch_each_record_once() {
+    let cluster = TestCluster::new(1, 16);
+    cluster.fill(16, 10, 4000);
+    let properties = [("queued.max.messages.kbytes", "200"), ("statistics.interval.ms", "1")];
+    let consumer = Arc::new(cluster.consumer(0, &properties));
+    let queues = Vec::from_iter((0..16).map(|id| consumer.split_partition_queue("t", id).unwrap()));
+    consumer.assign(&list(16, Offset::Beginning)).unwrap();
+    for offset in 0..10 {
+        for queue in &queues {
+            assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), offset);
+        }
+    }
+    assert_eventually(|| {
+        consumer.poll(SHORT).is_none() && consumer.context().statistics.lock().rx_bytes > 640_000
+    });
+    let received = consumer.context().statistics.lock().rx_bytes;
+    assert!(received < 800_000, "{received} bytes were fetched");
+}
+
+#[test]
+fn rdkafka_17_callback_runs_when_the_empty_queue_gets_records() {
+    let cluster = TestCluster::new(1, 1);
+    let (consumer, calls) = (Arc::new(cluster.consumer(1, &[])), Arc::new(AtomicUsize::new(0)));
+    let (mut queue, counter) = (consumer.split_partition_queue("t", 0).unwrap(), Arc::clone(&calls));
+    queue.set_nonempty_callback(move || _ = counter.fetch_add(1, Ordering::SeqCst));
+    for count in 1..=3 {
+        cluster.fill(1, 1, 1);
+        assert_eventually(|| calls.load(Ordering::SeqCst) == count);
+        assert!(queue.poll(std::time::Duration::ZERO).is_some());
+    }
 }

@@ -255,21 +255,22 @@ fn with_replaced_topic() -> (TestCluster, BaseConsumer<Recorder>) {
     let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
     milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
     cluster.0.create_topic("t", 1, 1).unwrap();
+    *consumer.context().statistics.lock() = Default::default();
     // The end of the new log shows that the consumer has moved there.
     assert_eventually(|| {
         _ = consumer.poll(SHORT);
         let statistics = consumer.context().statistics.lock();
         let partition = statistics.topics.get("t").and_then(|topic| topic.partitions.get(&0));
-        partition.is_some_and(|known| (known.app_offset, known.next_offset, known.hi_offset) == (1, 0, 0))
+        partition.is_some_and(|known| (known.app_offset, known.next_offset, known.hi_offset) == (-1001, 0, 0))
     });
     (cluster, consumer)
 }
 
 #[test]
-fn rdkafka_61_offset_of_a_deleted_topic_fails_one_commit() {
+fn rdkafka_61_offset_of_a_deleted_topic_is_no_longer_stored() {
     let (cluster, consumer) = with_replaced_topic();
-    let results = [(); 2].map(|()| consumer.commit_consumer_state(CommitMode::Sync));
-    assert!(results[0].is_err() && results[1].is_ok(), "{results:?}");
+    consumer.store_offset("t", 0, 0).unwrap();
+    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
     assert_eq!(cluster.committed(), Offset::Invalid);
 }
 
@@ -335,4 +336,67 @@ fn rdkafka_61_transaction_refuses_a_deleted_topics_offset() {
         matches!(&result, Err(rdkafka::error::KafkaError::Transaction(error)) if error.txn_requires_abort()),
         "{result:?}"
     );
+}
+
+/// The handler has failed at offset 5, and the program wants to return to its last commit.
+#[test]
+fn rdkafka_63_new_subscription_returns_to_the_last_commit() {
+    for protocol in ["classic", "consumer"] {
+        let cluster = TestCluster::new(1, 1);
+        cluster.fill(1, 20, 1);
+        let properties = [("group.protocol", protocol), ("enable.auto.commit", "false")];
+        let consumer = member::<Recorder>(&cluster, "t", &properties);
+        while next_offset(&consumer) < 5 {}
+        consumer.commit(&list(1, Offset::Offset(5)), CommitMode::Sync).unwrap();
+        for _ in 0..3 {
+            consumer.unsubscribe();
+            consumer.subscribe(&["t"]).unwrap();
+            assert_eq!(next_offset(&consumer), 5, "{protocol}");
+        }
+    }
+}
+
+/// Polls a partition queue at the beginning of a revocation, as another thread could.
+#[derive(Default)]
+struct ReadingHook(parking_lot::Mutex<Option<PartitionQueue<Self>>>);
+
+impl ClientContext for ReadingHook {}
+
+impl ConsumerContext for ReadingHook {
+    fn pre_rebalance(&self, _: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
+        if let Some(queue) = self.0.lock().take_if(|_| matches!(rebalance, Rebalance::Revoke(_))) {
+            assert!(queue.poll(SHORT).is_none(), "the next owner would get this record too");
+        }
+    }
+}
+
+#[test]
+fn rdkafka_20_partition_queue_stops_before_the_revoke_hook() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 100, 1);
+    let consumer = Arc::new(member::<ReadingHook>(&cluster, "t", &[]));
+    let queue = consumer.split_partition_queue("t", 0).unwrap();
+    assert_eventually(|| consumer.poll(SHORT).is_none() && queue.poll(SHORT).is_some());
+    *consumer.context().0.lock() = Some(queue);
+    let other = member::<Recorder>(&cluster, "t", &[]);
+    assert_eventually(|| {
+        _ = (consumer.poll(SHORT), other.poll(Duration::ZERO));
+        consumer.context().0.lock().is_none()
+    });
+}
+
+/// Without the position, the program's transaction would have no offsets, and the coordinator could not refuse it.
+#[test]
+fn rdkafka_67_lost_partition_has_its_position_and_cannot_commit() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 3, 1);
+    let properties = [("max.poll.interval.ms", "500"), ("enable.auto.commit", "false")];
+    let consumer = member::<Recorder>(&cluster, "t", &properties);
+    assert_eventually(|| matches!(consumer.poll(SHORT), Some(Ok(_))));
+    assert_eventually(|| {
+        let listed = consumer.fetch_group_list(Some("g"), LONG).unwrap();
+        listed.groups().iter().all(|group| group.members().is_empty())
+    });
+    assert_eq!(first_offset(&consumer.position().unwrap()), Offset::Offset(1));
+    assert!(consumer.commit_consumer_state(CommitMode::Sync).is_err());
 }

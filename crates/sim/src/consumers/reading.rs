@@ -184,7 +184,7 @@ impl Reading {
         }
         self.program.finish(polled);
         if let Some(control) = self.group().filter(|_| self.stores_offsets()) {
-            control.store(&polled.0);
+            control.store(&polled.0).expect("the program stores offsets");
         }
         true
     }
@@ -257,7 +257,7 @@ impl Reading {
         if is_outdated(program, partition, kept_at) {
             program.sim.visit("a record of an earlier assignment was committed");
             if self.stores_offsets() {
-                control.store(&old);
+                control.store(&old).expect("the program stores offsets");
             }
             let _refused =
                 program.within("commit_record", program.api_timeout(), control.commit_record(&old)).await;

@@ -70,7 +70,7 @@ async fn handle_batch(
     program.work().await;
     // Habits from a loop without a session. They must not separate the offsets from the results.
     if program.has("rewinds-in-a-batch") {
-        control.rewind();
+        let _refused = control.rewind();
     }
     if program.has("commits-in-a-batch") {
         drop(control.commit_async());

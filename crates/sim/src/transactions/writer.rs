@@ -124,7 +124,7 @@ async fn process_poll<'a>(
     consumer: &mut GroupConsumer,
 ) -> Result<Option<(Attempt<'a>, Result<()>)>> {
     // The last transaction has ended. After a commit, this changes nothing.
-    consumer.control().rewind();
+    consumer.control().rewind()?;
     let records = match program.poll(consumer.poll()).await {
         Some(Ok(Some(records))) => records,
         Some(Err(error)) => return program.tolerate(error).await.map(|()| None),

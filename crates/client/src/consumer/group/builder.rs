@@ -94,7 +94,7 @@ impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
         let signal = Arc::clone(handle.consumer().client().signal());
         let max_frame = config.consumer.max_response_size();
         let driver = driver::spawn("milena-group", engine, signal, Arc::clone(&clock), channels, max_frame)?;
-        let control = GroupControl { handle, clock };
+        let control = GroupControl { handle, clock, commits: PhantomData };
         let callbacks = Callbacks::new(self.listener);
         Ok(GroupConsumer { control, driver, callbacks, source: PartitionSource::None }.into())
     }

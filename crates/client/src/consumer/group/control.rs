@@ -1,6 +1,7 @@
 //! [`GroupControl`]: commit, pause, seek and close, from other tasks.
 
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,11 +24,22 @@ use crate::meters::Meter;
 const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Commits, pauses, seeks and closes a [`GroupConsumer`](super::GroupConsumer) from other tasks.
+///
+/// The control of a processor is a `GroupControl<WithoutCommits>`.
 #[derive(Clone, Debug)]
-pub struct GroupControl {
+pub struct GroupControl<C = WithCommits> {
     pub(crate) handle: GroupHandle,
     pub(crate) clock: Arc<Clock>,
+    pub(super) commits: PhantomData<C>,
 }
+
+/// Marks a [`GroupControl`] that can commit, store and rewind.
+#[derive(Clone, Copy, Debug)]
+pub enum WithCommits {}
+
+/// Marks a [`GroupControl`] that cannot commit, store or rewind, because only its processor knows which records are finished.
+#[derive(Clone, Copy, Debug)]
+pub enum WithoutCommits {}
 
 impl AsRef<Self> for GroupControl {
     fn as_ref(&self) -> &Self {
@@ -39,12 +51,11 @@ impl GroupControl {
     /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
     /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again.
     ///
-    /// It has no effect in a [`TransactSession`](crate::producer::TransactSession), which rewinds by itself: drop the batch instead.
-    pub fn rewind(&self) {
-        if self.clock.process.is_forked() {
-            return;
-        }
-        self.handle.rewind();
+    /// # Errors
+    /// A processor or a [`TransactSession`](crate::producer::TransactSession) has the consumer. A session rewinds by itself: drop the batch.
+    pub fn rewind(&self) -> Result<()> {
+        self.clock.process.check()?;
+        self.handle.rewind()
     }
 
     /// Commits all records that `poll` has returned, like
@@ -120,6 +131,42 @@ impl GroupControl {
         self.unless_refused(pending).await?
     }
 
+    /// Like [`GroupConsumer::store`](super::GroupConsumer::store).
+    ///
+    /// # Errors
+    /// The same as there.
+    pub fn store(&self, last_handled: &ConsumerRecord) -> Result<()> {
+        self.check_store()?;
+        self.store_position(&partition_of(last_handled), last_handled.position_after());
+        Ok(())
+    }
+
+    pub(crate) fn check_store(&self) -> Result<()> {
+        self.clock.process.check()?;
+        self.handle.check_store()
+    }
+
+    pub(crate) fn store_position(&self, partition: &TopicPartition, position: HandledPosition) {
+        if self.clock.process.is_forked() {
+            return;
+        }
+        self.handle.store_record(partition, &offset_of(position), position.origin);
+    }
+
+    #[cfg(feature = "processor")]
+    pub(crate) fn convert(&self, handling: milena_core::consumer::Handling) {
+        if !self.clock.process.is_forked() {
+            self.handle.convert(handling);
+        }
+    }
+
+    #[cfg(feature = "processor")]
+    pub(crate) fn without_commits(self) -> GroupControl<WithoutCommits> {
+        GroupControl { handle: self.handle, clock: self.clock, commits: PhantomData }
+    }
+}
+
+impl<C> GroupControl<C> {
     pub(crate) async fn unless_refused<T>(&self, call: impl Future<Output = T>) -> Result<T> {
         unless_refused(self.handle.consumer().metadata(), call).await
     }
@@ -159,26 +206,6 @@ impl GroupControl {
         let _timer = self.meter().time(SensorId::CommittedTime);
         let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
         self.unless_refused(pending).await?
-    }
-
-    /// Like [`GroupConsumer::store`](super::GroupConsumer::store).
-    pub fn store(&self, last_handled: &ConsumerRecord) {
-        self.store_position(&partition_of(last_handled), last_handled.position_after());
-    }
-
-    pub(crate) fn store_position(&self, partition: &TopicPartition, position: HandledPosition) {
-        if self.clock.process.is_forked() {
-            return;
-        }
-        self.handle.store_record(partition, &offset_of(position), position.origin);
-    }
-
-    /// From now on, only stored records count as handled.
-    #[cfg(feature = "processor")]
-    pub(crate) fn require_store(&self) {
-        if !self.clock.process.is_forked() {
-            self.handle.require_store();
-        }
     }
 
     /// Returns the identity of the current membership. It changes before the callbacks of a rebalance run.

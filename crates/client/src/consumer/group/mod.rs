@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use builder::GroupConsumerBuilder;
-pub use control::GroupControl;
+pub use control::{GroupControl, WithCommits, WithoutCommits};
 use milena_core::cluster::{PartitionInfo, TopicPartition};
 use milena_core::consumer::group::{
     GroupEvent, GroupHandle, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection,
@@ -114,7 +114,8 @@ impl GroupConsumer {
 
     /// Replaces the subscription with these topics. The next [`poll`](Self::poll) joins the group.
     ///
-    /// An empty list unsubscribes. The next `poll`, [`unsubscribe`](Self::unsubscribe) or `close` then releases the partitions.
+    /// An empty list unsubscribes. The next `poll`, [`unsubscribe`](Self::unsubscribe) or `close` then releases the partitions, and the
+    /// records of the last poll do not count as handled. A topic that leaves the subscription and returns continues at the group's commit.
     ///
     /// # Errors
     /// A name is empty, or the consumer has a pattern or assigned partitions. The subscription does not change.
@@ -203,6 +204,7 @@ impl GroupConsumer {
     }
 
     fn end_source(&mut self) {
+        self.control.handle.take_back_last_poll();
         match std::mem::replace(&mut self.source, PartitionSource::None) {
             PartitionSource::Assigned => {
                 self.control.handle.assign(BTreeMap::new(), self.control.clock.now());
@@ -230,7 +232,6 @@ impl GroupConsumer {
     /// The first error of the [`RebalanceListener`].
     pub async fn unsubscribe(&mut self) -> Result<()> {
         self.control.clock.process.check()?;
-        self.control.handle.take_back_last_poll();
         self.end_source();
         let _poll = PollGuard::new(&self.control, None);
         self.callbacks.run_until_left(&self.control).await
@@ -256,7 +257,6 @@ impl GroupConsumer {
     pub(crate) async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         self.control.clock.process.check()?;
         if self.source == PartitionSource::None {
-            self.mark_handled();
             self.unsubscribe().await?;
         }
         self.check_source()?;
@@ -305,13 +305,15 @@ impl GroupConsumer {
         self.control.commit_record(last_handled).await
     }
 
-    /// Marks this record and all earlier ones of its partition as handled. From the first call on, auto-commit and
-    /// [`commit`](Self::commit) cover only records that were marked so, also after a seek. Set `enable.auto.offset.store=false` if a
-    /// commit or a second poll can come before the first call.
+    /// Marks this record and all earlier ones of its partition as handled. It needs `enable.auto.offset.store=false`: auto-commit and
+    /// [`commit`](Self::commit) then cover only records that were marked so, also after a seek.
     ///
     /// The call is ignored if the partition was revoked since the record's poll, or its topic was deleted and created again.
-    pub fn store(&self, last_handled: &ConsumerRecord) {
-        self.control.store(last_handled);
+    ///
+    /// # Errors
+    /// [`ErrorKind::Refused`] without that setting, and if a processor or a session has the consumer.
+    pub fn store(&self, last_handled: &ConsumerRecord) -> Result<()> {
+        self.control.store(last_handled)
     }
 
     /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its

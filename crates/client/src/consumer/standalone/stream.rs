@@ -88,7 +88,7 @@ impl StreamedRecords {
             Some(Err(_)) => return next,
             None => records.next_offset,
         };
-        if self.handle.advance_stream(next_offset) && next.is_some() {
+        if records.origin.advance_stream(next_offset) && next.is_some() {
             return next;
         }
         self.current = None;

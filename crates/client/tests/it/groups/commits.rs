@@ -68,8 +68,8 @@ async fn consumer_82_record_from_before_a_seek_does_not_pass_it() -> TestResult 
     let (consumer, records) =
         in_second_poll(member(&broker).set("enable.auto.offset.store", "false")).await?;
     consumer.control().seek(&first(), StartAt::Offset(4))?;
-    consumer.store(&records[2]);
-    consumer.store(&records[8]);
+    consumer.store(&records[2])?;
+    consumer.store(&records[8])?;
     consumer.close(LIMIT).await?;
     assert_eq!(committed(&broker).await?, Some(3));
     Ok(())
@@ -104,7 +104,7 @@ async fn consumer_84_record_of_a_deleted_topic_is_refused() -> TestResult {
         admin.create_topic(NewTopic::new("t").partitions(1)).await?;
         produce(&broker, 1, 0..20).await?;
         assert_eq!(poll_records(&mut consumer).await?[0].offset, 0);
-        consumer.store(&old[9]);
+        consumer.store(&old[9])?;
         let result = consumer.commit_record(&old[9]).await;
         consumer.close(LIMIT).await?;
         assert_eq!(committed(&broker).await?, Some(0), "{protocol}");
@@ -129,5 +129,38 @@ async fn consumer_85_close_commits_and_leaves_with_a_busy_reader() -> TestResult
     assert_eq!((error.kind(), committed(&broker).await?), (ErrorKind::Timeout, Some(5)));
     let group = Admin::new(broker.bootstrap())?.describe_groups(["g"]).await?.one()?;
     assert!(group.members.is_empty());
+    Ok(())
+}
+
+/// The work on the second poll has failed, so auto-commit must not cover it.
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_02_empty_subscription_gives_the_last_poll_back() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..20).await?;
+    let (mut consumer, _) = in_second_poll(member(&broker)).await?;
+    consumer.subscribe::<&str>([])?;
+    consumer.subscribe(["t"])?;
+    assert_eq!(poll_records(&mut consumer).await?[0].offset, 5);
+    Ok(())
+}
+
+#[tokio::test]
+async fn consumer_82_call_that_does_not_fit_the_mode_is_refused() -> TestResult {
+    let consumer = Consumer::builder("localhost:1").group("g").build()?;
+    let (control, record) = (consumer.control(), milena::ConsumerRecord::new("t", 0, 0));
+    let error = consumer.store(&record).expect_err("polls mark the records");
+    assert!(error.to_string().contains("enable.auto.offset.store=false"), "{error}");
+    #[cfg(feature = "processor")]
+    {
+        let _processor = consumer.process(milena::processor::Order::Unordered);
+        for refused in [
+            control.rewind(),
+            control.commit_record(&record).await,
+            control.commit_offsets([(first(), 1_i64)]).await,
+        ] {
+            assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::Refused));
+        }
+    }
+    assert_eq!(control.store(&record).map_err(|error| error.kind()), Err(ErrorKind::Refused));
     Ok(())
 }

@@ -134,18 +134,18 @@ async fn last_record_ends_after_a_truncation() -> TestResult {
 #[tokio::test]
 async fn each_way_to_commit_reaches_the_coordinator() -> TestResult {
     let (broker, _dir, _) = with_records().await?;
-    let mut consumer = member(&broker).auto_commit(false).build()?;
+    let mut consumer = member(&broker).auto_commit(false).set("enable.auto.offset.store", "false").build()?;
     consumer.assign([(first(), StartAt::Beginning)])?;
     let (control, records) = (consumer.control(), polled(consumer.poll()).await?);
     consumer.commit_record(&records[1]).await?;
     assert_eq!(committed(&control).await?, Some(2));
-    control.rewind();
+    control.rewind()?;
     let records = polled(consumer.poll()).await?;
     assert_eq!(places(&records), [(0, 2), (0, 3), (0, 4)]);
-    consumer.store(&records[0]);
+    consumer.store(&records[0])?;
     control.commit_async().await?;
     assert_eq!(committed(&control).await?, Some(3));
-    control.store(&records[1]);
+    control.store(&records[1])?;
     consumer.commit().await?;
     assert_eq!(committed(&control).await?, Some(4));
     control.commit_offsets([(first(), OffsetAndMetadata::from(0))]).await?;

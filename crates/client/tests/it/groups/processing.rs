@@ -282,8 +282,10 @@ async fn processor_09_invalid_settings_are_refused() -> TestResult {
 async fn processor_10_tracker_commits_up_to_the_oldest_open_ticket() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..4).await?;
-    let mut partitions = subscribed(member(&broker).set("max.poll.records", "2"))?.into_partitions();
-    let mut tracker = OffsetTracker::new(partitions.next().await?.ok_or("closed")?);
+    let mut partitions =
+        subscribed(member(&broker).set("max.poll.records", "2").set("enable.auto.offset.store", "false"))?
+            .into_partitions();
+    let mut tracker = OffsetTracker::new(partitions.next().await?.ok_or("closed")?)?;
     let mut tickets = BTreeMap::new();
     while tickets.len() < 4 {
         let polled = tracker.poll().await?.ok_or("revoked")?;

@@ -111,7 +111,7 @@ async fn transactions_15_offsets_count_only_after_the_commit() -> TestResult {
         assert!(timeout(Duration::from_millis(100), committed_offset(&control)).await.is_err(), "it waits");
         if expected.is_some() { transaction.commit().await } else { transaction.abort().await }?;
         assert_eq!(committed_offset(&control).await?, expected);
-        control.rewind();
+        control.rewind()?;
     }
     Ok(())
 }
@@ -181,6 +181,7 @@ async fn transactions_16_commit_of_the_control_is_refused() -> TestResult {
     for refused in [
         control.commit().await,
         control.commit_async().await,
+        control.store(&record),
         control.commit_record(&record).await,
         control.commit_offsets([(first(), 1_i64)]).await,
     ] {
@@ -201,7 +202,7 @@ async fn transactions_16_rewind_in_a_batch_repeats_nothing() -> TestResult {
     let control = session.control();
     for _ in 0..2 {
         let batch = copy(&mut session).await?;
-        control.rewind();
+        assert_eq!(control.rewind().map_err(|error| error.kind()), Err(ErrorKind::Refused));
         assert!(is_committed(batch).await?);
     }
     assert_eq!(results(&broker).await?, ["0", "1"]);
@@ -381,5 +382,20 @@ async fn transactions_16_send_returns_a_permanent_failure() -> TestResult {
     let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
     let batch = copy(&mut session).await?;
     assert_eq!(batch.send(result(&"v".repeat(2 << 20))).await.unwrap_err().kind(), ErrorKind::RecordTooLarge);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_16_seek_after_a_dropped_batch_skips_its_record() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..2).await?;
+    let consumer = subscribed(member(&broker).set("max.poll.records", "1"))?;
+    let mut session = TransactSession::new(consumer, producer(&broker, "a").await?)?;
+    drop(copy(&mut session).await?);
+    session.control().seek(&first(), StartAt::Offset(1))?;
+    drop(copy(&mut session).await?);
+    assert_eq!(committed_offset(&session.control()).await?, Some(1), "a restart skips the record too");
+    assert!(is_committed(copy(&mut session).await?).await?);
+    assert_eq!(results(&broker).await?, ["1"]);
     Ok(())
 }

@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::Uuid;
 
-use super::buffered_partition::{
-    BufferedPartition, Ownership, PartitionHealth, PartitionProgress, UnreadRecords,
-};
+use super::buffered_partition::{BufferedPartition, LogBounds, Ownership, PartitionHealth};
 use super::{BufferState, FetchBuffer};
 use crate::cluster::TopicPartition;
 use crate::consumer::subscription_state::WantedFetch;
-use crate::consumer::{FetchStart, FetchedBatches, StartAt};
+use crate::consumer::{FetchStart, Handling, StartAt};
 
 impl FetchBuffer {
     /// Replaces the partitions. A partition that stays with the same start keeps its state: if it has failed, it stays stopped.
@@ -21,10 +19,10 @@ impl FetchBuffer {
             for (partition, start) in starts {
                 match state.partitions.get_mut(&partition) {
                     None => state.add(partition, start, Uuid::ZERO, Ownership::Owned),
-                    Some(kept) if kept.assigned.1 == start => {}
+                    Some(kept) if kept.assigned_start == start => {}
                     Some(kept) => {
-                        kept.assigned.1 = start;
-                        state.seek(&partition, FetchStart::At(start));
+                        kept.assigned_start = start;
+                        state.seek(&partition, start);
                     }
                 }
             }
@@ -34,7 +32,6 @@ impl FetchBuffer {
     /// Adds partitions of a group, each with its assigned topic id. They are not fetched before [`open`](Self::open).
     pub(in crate::consumer) fn announce(&self, partitions: &BTreeMap<TopicPartition, Uuid>) {
         self.with(|state| {
-            state.has_been_member = true;
             for (partition, topic_id) in partitions {
                 state.add(partition.clone(), StartAt::Committed, *topic_id, Ownership::Announced);
             }
@@ -56,19 +53,29 @@ impl FetchBuffer {
         self.with(|state| state.remove(partitions));
     }
 
-    /// Returns records only of the topics for which `is_subscribed` is true. Does nothing after a newer subscription:
-    /// the driver may still apply the previous one while the application changes it.
-    pub(in crate::consumer) fn select(&self, version: u64, is_subscribed: impl Fn(&str) -> bool) {
+    /// Returns no more records of the topics for which `is_subscribed` is false. Does nothing after a newer subscription: the driver may
+    /// still apply the previous one while the application changes it.
+    ///
+    /// Returns true if such a topic is back before its partitions were revoked. They stay hidden, because they need a new assignment.
+    pub(in crate::consumer) fn select(&self, version: u64, is_subscribed: impl Fn(&str) -> bool) -> bool {
+        let mut has_returned = false;
         // The filter may be the application's code, so it runs without the lock.
-        for partition in self.partitions() {
+        for partition in self.partitions_with(|buffered| buffered.ownership != Ownership::Revoked) {
             let is_subscribed = is_subscribed(&partition.topic);
             self.with(|state| {
-                if version >= state.subscription_version {
-                    state.subscription_version = version;
-                    state.set_flag(&partition, |buffered| &mut buffered.is_subscribed, is_subscribed);
+                if version < state.subscription_version {
+                    return;
+                }
+                state.subscription_version = version;
+                if is_subscribed {
+                    has_returned |=
+                        state.partitions.get(&partition).is_some_and(|known| !known.is_subscribed);
+                } else {
+                    state.set_flag(&partition, |buffered| &mut buffered.is_subscribed, false);
                 }
             });
         }
+        has_returned
     }
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
@@ -78,54 +85,37 @@ impl FetchBuffer {
 
     /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is not assigned.
     pub(in crate::consumer) fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
-        self.with(|state| match state.partitions.get_mut(partition) {
-            Some(buffered) if state.is_transactional && buffered.progress.uncommitted().is_some() => {
-                buffered.progress.deferred_seek = Some(start);
-                true
+        self.with(|state| {
+            let Some(buffered) = state.partitions.get_mut(partition) else { return false };
+            if buffered.offsets().seek_requested(start) {
+                state.seek(partition, start);
             }
-            _ => state.seek(partition, FetchStart::At(start)),
+            true
         })
     }
 
-    /// Goes back to the start of batches that a poll has returned. Unlike a seek, it stays in their topic and checks their leader epoch.
-    pub(in crate::consumer) fn fetch_again(&self, fetched: &FetchedBatches) {
-        self.with(|state| state.seek(&fetched.partition, fetched.resumption()));
-    }
-
-    /// From now on, a seek waits for the commit of the partition's records. It would erase the offsets to commit or to go back to.
-    /// And a partition returns no records while its start is unsaved.
-    pub(in crate::consumer) fn set_transactional(&self) {
-        self.with(|state| state.is_transactional = true);
-    }
-
-    /// Whether a `TransactLoop` reads. Only that loop may then commit and rewind.
-    pub(in crate::consumer) fn is_transactional(&self) -> bool {
-        self.with(|state| state.is_transactional)
-    }
-
-    /// Runs the seek that has waited for a commit. Returns whether there was one.
-    pub(in crate::consumer) fn run_deferred_seek(&self, partition: &TopicPartition) -> bool {
+    /// Like [`seek`](Self::seek), and forgets the offsets.
+    pub(in crate::consumer) fn reassign(&self, partition: &TopicPartition, start: StartAt) -> bool {
         self.with(|state| {
-            let start = state.partitions.get(partition).and_then(|buffered| buffered.progress.deferred_seek);
-            start.is_some_and(|start| state.seek(partition, FetchStart::At(start)))
-        })
-    }
-
-    /// Goes back to the last confirmed commit, for a new reader. With auto-commit, the handled records count as committed.
-    pub(in crate::consumer) fn rewind(&self, partition: &TopicPartition, auto_commit: bool) {
-        self.with(|state| {
-            let Some(BufferedPartition { progress, start, .. }) = state.partitions.get(partition) else {
-                return;
-            };
-            let position = if auto_commit { progress.handled } else { progress.committed };
-            let start = position.map_or(*start, |position| FetchStart::Resume(position, progress.topic_id));
+            state.lost.remove(partition);
+            let Some(buffered) = state.clear(partition) else { return false };
+            buffered.offsets().reassigned();
             state.seek(partition, start);
-        });
+            true
+        })
     }
 
-    /// Returns all partitions.
-    pub(in crate::consumer) fn partitions(&self) -> Vec<TopicPartition> {
-        self.partitions_with(|_| true)
+    /// Goes back to the last confirmed commit or seek. With auto-commit, the handled records count as committed.
+    pub(in crate::consumer) fn rewind(&self, partition: &TopicPartition, has_auto_commit: bool) {
+        let discarded = self.with(|state| {
+            let buffered = state.restart(partition)?;
+            let (id, discarded) = (buffered.id, buffered.offsets().deferred_seek());
+            buffered.start = buffered.offsets().rewound(id, has_auto_commit).unwrap_or(buffered.start);
+            discarded
+        });
+        if let Some(start) = discarded {
+            tracing::warn!(%partition, ?start, "a seek was aborted with its transaction: to skip the records of a batch, drop it before the seek");
+        }
     }
 
     /// Returns the paused partitions.
@@ -140,14 +130,11 @@ impl FetchBuffer {
 
     /// Returns the partitions whose position is known.
     pub(in crate::consumer) fn positioned(&self) -> Vec<TopicPartition> {
-        self.partitions_with(|buffered| buffered.progress.position.is_some())
+        self.partitions_with(|buffered| buffered.offsets().position().is_some())
     }
 
-    fn partitions_with(&self, is_wanted: fn(&BufferedPartition) -> bool) -> Vec<TopicPartition> {
-        self.with(|state| {
-            let wanted = state.partitions.iter().filter(|(_, buffered)| is_wanted(buffered));
-            wanted.map(|(partition, _)| partition.clone()).collect()
-        })
+    fn partitions_with(&self, is_wanted: fn(&mut BufferedPartition) -> bool) -> Vec<TopicPartition> {
+        self.collect(|partition, buffered| is_wanted(buffered).then(|| partition.clone()))
     }
 
     /// Takes the partitions that have changed since the last call. None means that the driver must drop the partition.
@@ -158,6 +145,7 @@ impl FetchBuffer {
             is_read.then_some(WantedFetch { id, start, owned_topic_id, is_paused: !buffered.is_readable() })
         };
         self.with(|state| {
+            state.review_crowded_shares();
             let changed = std::mem::take(&mut state.changed).into_iter();
             changed
                 .map(|partition| (partition.clone(), state.partitions.get(&partition).and_then(wanted)))
@@ -168,11 +156,9 @@ impl FetchBuffer {
 
 impl BufferState {
     fn add(&mut self, partition: TopicPartition, start: StartAt, topic_id: Uuid, ownership: Ownership) {
-        self.drop_queue(&partition);
-        let mut buffered = BufferedPartition::new(self.last_id.advance(), start, topic_id, ownership);
-        if self.stores_offsets && start != StartAt::Committed {
-            buffered.progress.keep_stored(&PartitionProgress::default());
-        }
+        self.clear(&partition);
+        let buffered =
+            BufferedPartition::new(self.last_id.advance(), start, topic_id, ownership, self.options.handling);
         self.partitions.insert(partition, buffered);
     }
 
@@ -184,18 +170,18 @@ impl BufferState {
     ) -> bool {
         let Some(buffered) = self.partitions.get_mut(partition) else { return false };
         if std::mem::replace(flag(buffered), value) != value {
-            self.end_lease_of(partition);
+            buffered.end_lease();
             self.changed.insert(partition.clone());
-            self.wake_reader(partition);
+            self.wake_reader(partition, true);
         }
         true
     }
 
     fn set_ownership(&mut self, partitions: &BTreeSet<TopicPartition>, ownership: Ownership) {
         for partition in partitions {
-            self.end_lease_of(partition);
             self.drop_queue(partition);
             if let Some(buffered) = self.partitions.get_mut(partition) {
+                buffered.end_lease();
                 buffered.id = self.last_id.advance();
                 buffered.ownership = ownership;
                 self.wakers.extend(buffered.reader.waker.take());
@@ -205,32 +191,30 @@ impl BufferState {
 
     fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.set_ownership(partitions, Ownership::Revoked);
-        for partition in partitions {
-            if self
-                .partitions
-                .remove(partition)
-                .is_some_and(|removed| removed.progress.uncommitted().is_some())
-            {
-                self.lost = Some(partition.clone());
-            }
+        let remove = |partition: &TopicPartition| {
+            Some((partition.clone(), self.partitions.remove(partition)?.offsets().revoked()?))
+        };
+        let lost: BTreeMap<_, _> = partitions.iter().filter_map(remove).collect();
+        if !lost.is_empty() {
+            self.lost = lost;
         }
         self.reader.ready.retain(|partition| !partitions.contains(partition));
     }
 
-    fn seek(&mut self, partition: &TopicPartition, start: FetchStart) -> bool {
-        self.end_lease_of(partition);
-        self.drop_queue(partition);
-        let Some(buffered) = self.partitions.get_mut(partition) else { return false };
-        buffered.id = self.last_id.advance();
-        buffered.start = start;
-        buffered.health = PartitionHealth::Good;
-        buffered.unread = UnreadRecords::default();
-        buffered.progress_since = buffered.id;
-        let progress = PartitionProgress::new(start, buffered.owned_topic_id);
-        let before = std::mem::replace(&mut buffered.progress, progress);
-        if self.stores_offsets {
-            buffered.progress.keep_stored(&before);
+    pub(super) fn seek(&mut self, partition: &TopicPartition, start: StartAt) {
+        let Some(buffered) = self.restart(partition) else { return };
+        let (id, topic_id) = (buffered.id, buffered.owned_topic_id);
+        buffered.start = FetchStart::At(start);
+        buffered.offsets().sought(id, start, topic_id);
+        // The session has to commit this start.
+        if self.options.handling == Handling::Transaction {
+            self.wakers.extend(self.reader.waker.take());
         }
-        true
+    }
+
+    fn restart(&mut self, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
+        let buffered = self.clear(partition)?;
+        (buffered.health, buffered.log) = (PartitionHealth::Good, LogBounds::default());
+        Some(buffered)
     }
 }

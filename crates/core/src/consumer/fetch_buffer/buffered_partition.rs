@@ -1,4 +1,4 @@
-//! [`BufferedPartition`]: the unread records of a partition, and the application's progress in it.
+//! [`BufferedPartition`]: the unread records of a partition, with its offsets.
 
 use std::collections::VecDeque;
 use std::task::Waker;
@@ -6,7 +6,10 @@ use std::task::Waker;
 use milena_protocol::Uuid;
 
 use crate::cluster::NodeId;
-use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, StartAt};
+use crate::consumer::fetched_batches::StreamLease;
+use crate::consumer::{
+    ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, Handling, PartitionOffsets, StartAt,
+};
 use crate::error::Error;
 
 /// What the driver has queued for the reader of a partition.
@@ -54,9 +57,9 @@ pub(super) enum PartitionHealth {
 
 /// A partition of the application.
 #[derive(Debug)]
-pub(super) struct BufferedPartition {
-    /// The id and the start of the assignment. A seek does not change them.
-    pub(super) assigned: (FetchId, StartAt),
+pub(in crate::consumer) struct BufferedPartition {
+    /// The start of the assignment. A seek does not change it.
+    pub(super) assigned_start: StartAt,
     /// The only topic to read and commit (KIP-848). [`Uuid::ZERO`] if the partition is assigned by name.
     pub(super) owned_topic_id: Uuid,
     pub(super) id: FetchId,
@@ -68,12 +71,10 @@ pub(super) struct BufferedPartition {
     pub(super) is_subscribed: bool,
     pub(super) health: PartitionHealth,
     pub(super) unread: UnreadRecords,
-    pub(super) progress: PartitionProgress,
-    /// The id of the last assignment or seek. Records of earlier polls are not part of `progress`.
-    pub(super) progress_since: FetchId,
+    pub(super) log: LogBounds,
     pub(super) reader: ReaderState,
-    /// The group's offset at the start, or from the last committed transaction. A seek does not change it.
-    pub(super) group_offset: Option<i64>,
+    /// It lags behind a stream, so use [`offsets`](Self::offsets).
+    offsets: PartitionOffsets,
 }
 
 /// The fetched records of a partition, in order.
@@ -90,29 +91,13 @@ pub(super) struct UnreadRecords {
     pub(super) bytes: usize,
 }
 
-/// How far the application has come. The positions are unknown until the start offset is found.
+/// What the fetches since the last seek have shown of the log.
 #[derive(Debug, Default)]
-pub(super) struct PartitionProgress {
-    /// The next record that the application gets.
-    pub(super) position: Option<FetchPosition>,
-    /// All records before this position are handled.
-    pub(super) handled: Option<FetchPosition>,
-    /// The application's last commit that the coordinator has confirmed, or the start.
-    pub(super) committed: Option<FetchPosition>,
-    /// The application's last commit, until the coordinator confirms it.
-    pub(super) unconfirmed: Option<FetchPosition>,
-    /// Whether the records before the start count as handled.
-    pub(super) is_start_handled: bool,
-    /// The first record that the application had received, but not stored, before a seek. It may still be in work.
-    first_unstored: Option<FetchPosition>,
-    /// The topic that the positions belong to. [`Uuid::ZERO`] if it is not known.
-    pub(super) topic_id: Uuid,
-    /// The topic of the last polled records. It lags behind `topic_id` when the topic was created again.
-    pub(super) polled_topic_id: Uuid,
+pub(super) struct LogBounds {
+    pub(super) start_offset: i64,
     pub(super) high_watermark: Option<i64>,
-    /// A seek that takes effect if the open transaction commits.
-    pub(super) deferred_seek: Option<StartAt>,
-    pub(super) log_start_offset: i64,
+    /// The offset of the last [`Received::EndReached`].
+    pub(super) reported_end: Option<i64>,
 }
 
 #[derive(Debug, Default)]
@@ -121,14 +106,22 @@ pub(super) struct ReaderState {
     pub(super) is_listed: bool,
     /// The partition's own reader, while it waits.
     pub(super) waker: Option<Waker>,
-    /// Whether the driver does not fetch until the partition's own reader has read more.
+    /// Whether the driver does not fetch until the reader has read more.
     pub(super) is_behind: bool,
+    /// Set while a stream has records of the current batches.
+    lease: Option<StreamLease>,
 }
 
 impl BufferedPartition {
-    pub(super) fn new(id: FetchId, start: StartAt, owned_topic_id: Uuid, ownership: Ownership) -> Self {
+    pub(super) fn new(
+        id: FetchId,
+        start: StartAt,
+        owned_topic_id: Uuid,
+        ownership: Ownership,
+        handling: Handling,
+    ) -> Self {
         Self {
-            assigned: (id, start),
+            assigned_start: start,
             owned_topic_id,
             id,
             start: FetchStart::At(start),
@@ -137,10 +130,9 @@ impl BufferedPartition {
             is_subscribed: true,
             health: PartitionHealth::Good,
             unread: UnreadRecords::default(),
-            progress: PartitionProgress::new(FetchStart::At(start), owned_topic_id),
-            progress_since: id,
+            log: LogBounds::default(),
             reader: ReaderState::default(),
-            group_offset: None,
+            offsets: PartitionOffsets::assigned(handling, id, start, owned_topic_id),
         }
     }
 
@@ -148,24 +140,81 @@ impl BufferedPartition {
         self.ownership == Ownership::Owned && !self.is_paused && self.is_subscribed
     }
 
+    /// Whether the driver fetches the partition without errors.
+    pub(in crate::consumer) fn is_fetched(&self) -> bool {
+        self.is_readable() && self.health == PartitionHealth::Good
+    }
+
+    /// Whether the records must wait until a transaction has committed the start of the partition.
+    pub(super) fn is_held(&self, handling: Handling, config: &ConsumerConfig) -> bool {
+        handling == Handling::Transaction
+            && self.offsets.unsaved_start(config.reset_depends_on_time()).is_some()
+    }
+
+    /// Returns the offsets, with the records that a stream has returned so far.
+    pub(in crate::consumer) fn offsets(&mut self) -> &mut PartitionOffsets {
+        if let Some(lease) = &self.reader.lease {
+            self.follow_stream(lease.next_offset());
+        }
+        &mut self.offsets
+    }
+
     /// Returns the verified batches and the position in them, if records are left.
     pub(super) fn rest(&self) -> Option<(&FetchedBatches, i64)> {
-        let (current, position) = self.unread.current.as_ref().zip(self.progress.position)?;
-        (position.offset < current.next_offset).then_some((current, position.offset))
+        let current = self.unread.current.as_ref()?;
+        let offset = match &self.reader.lease {
+            Some(lease) => lease.next_offset(),
+            None => self.offsets.position()?.offset,
+        };
+        (offset < current.next_offset).then_some((current, offset))
+    }
+
+    /// Takes the next part of the verified batches. A stream moves the position itself, as it returns the records.
+    pub(super) fn take_part(&mut self, max_records: i64, is_stream: bool) -> Option<FetchedBatches> {
+        self.end_lease();
+        let (current, offset) = self.rest()?;
+        let mut part = current.part(offset, max_records);
+        part.origin.id = self.offsets.origin().id;
+        if is_stream {
+            self.reader.lease = Some(StreamLease::new(offset));
+            part.origin.lease.clone_from(&self.reader.lease);
+        } else {
+            self.offsets.polled(part.end(), part.records_end(offset, part.next_offset));
+        }
+        Some(part)
+    }
+
+    /// Continues at a position that the driver has found, after the current batches were read.
+    pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
+        self.end_lease();
+        self.unread.current = None;
+        self.offsets.topic_found(topic_id, Some(position));
+        self.offsets.reset(position);
+    }
+
+    /// Takes back the records that a stream has not returned.
+    pub(super) fn end_lease(&mut self) {
+        if let Some(lease) = self.reader.lease.take() {
+            self.follow_stream(lease.end());
+        }
     }
 
     pub(super) fn has_unread(&self) -> bool {
         self.rest().is_some() || self.unread.is_verifying || !self.unread.queue.is_empty()
     }
 
-    /// Moves the position after the last record that a stream has returned. The records before that one are handled.
-    pub(super) fn follow_stream(&mut self, next_offset: i64, stores_offsets: bool) {
-        let Some((current, _)) = self.rest().filter(|(_, offset)| *offset < next_offset) else { return };
-        let (handled, position) = (current.position_at(next_offset - 1), current.position_at(next_offset));
-        self.progress.position = Some(position);
-        if !stores_offsets {
-            self.progress.handled = Some(handled);
+    /// Moves the position after the last record that a stream has returned. Each request for a record counts as a poll.
+    fn follow_stream(&mut self, next_offset: i64) {
+        let (Some(current), Some(position)) = (&self.unread.current, self.offsets.position()) else { return };
+        if position.offset >= next_offset {
+            return;
         }
+        let last = next_offset - 1;
+        if position.offset < last {
+            self.offsets.polled(current.position_at(last), current.records_end(position.offset, last));
+        }
+        self.offsets.handled();
+        self.offsets.polled(current.position_at(next_offset), current.records_end(last, next_offset));
     }
 }
 
@@ -186,114 +235,4 @@ impl UnreadRecords {
         self.bytes -= received.batches().map_or(0, |fetched| fetched.size);
         Some(received)
     }
-}
-
-impl PartitionProgress {
-    pub(super) fn new(start: FetchStart, owned_topic_id: Uuid) -> Self {
-        let (position, topic_id) = match start {
-            FetchStart::At(start) => (start.offset().map(FetchPosition::new), owned_topic_id),
-            FetchStart::Resume(position, topic_id) => (Some(position), topic_id),
-        };
-        Self {
-            position,
-            handled: position,
-            committed: position,
-            unconfirmed: None,
-            is_start_handled: true,
-            first_unstored: None,
-            topic_id,
-            polled_topic_id: Uuid::ZERO,
-            high_watermark: None,
-            deferred_seek: None,
-            log_start_offset: 0,
-        }
-    }
-
-    /// Returns the topic of an offset without a record: that of the last polled records, unless the offset is the position.
-    pub(super) fn topic_id_of(&self, offset: i64) -> Uuid {
-        let is_position = self.position.is_some_and(|current| current.offset == offset);
-        if is_position || self.polled_topic_id.is_zero() { self.topic_id } else { self.polled_topic_id }
-    }
-
-    /// Returns the position, if the application has received records since its last commit.
-    pub(super) fn uncommitted(&self) -> Option<FetchPosition> {
-        self.position
-            .filter(|position| self.committed.is_none_or(|committed| committed.offset != position.offset))
-    }
-
-    /// Returns the position up to which the application has declared its records as handled, also by a commit without a result.
-    pub(super) fn committable(&self) -> Option<FetchPosition> {
-        let unconfirmed =
-            self.unconfirmed.zip(self.position).map(|(commit, position)| earlier(commit, position));
-        self.handled.into_iter().chain(unconfirmed).max_by_key(|position| position.offset)
-    }
-
-    /// Whether the positions can belong to this topic.
-    pub(super) fn is_of_topic(&self, topic_id: Uuid) -> bool {
-        self.topic_id.is_zero() || topic_id.is_zero() || self.topic_id == topic_id
-    }
-
-    /// Notes a commit of the application. A lower offset than before also takes back what was handled.
-    pub(super) fn begin_commit(&mut self, position: FetchPosition) {
-        self.handled = self.handled.map(|handled| earlier(position, handled));
-        self.unconfirmed = Some(position);
-    }
-
-    /// Notes that the coordinator has accepted a commit of the application. A later commit with a lower offset has priority.
-    pub(super) fn confirm_commit(&mut self, position: FetchPosition) {
-        let Some(last) = self.unconfirmed else { return };
-        let confirmed = earlier(position, last);
-        self.committed = Some(confirmed);
-        self.handled = self.handled.filter(|handled| handled.offset > confirmed.offset).or(Some(confirmed));
-        self.unconfirmed.take_if(|last| last.offset == position.offset);
-    }
-
-    /// Keeps a start that the application has chosen out of commits. Only what was stored before it counts as handled.
-    pub(super) fn keep_stored(&mut self, before: &Self) {
-        let stored = before.committable().filter(|_| before.is_of_topic(self.topic_id));
-        self.handled = stored.map(|stored| self.position.map_or(stored, |start| earlier(stored, start)));
-        self.is_start_handled = false;
-        self.first_unstored = stored.and_then(|stored| {
-            let has_unstored = before.position.is_some_and(|position| stored.offset < position.offset);
-            has_unstored.then_some(stored).or(before.first_unstored)
-        });
-        if stored.is_some() && self.topic_id.is_zero() {
-            self.topic_id = before.topic_id;
-        }
-    }
-
-    /// Moves the position without passing records. It counts as handled if all records before it were. After a move
-    /// back, no record past it counts as handled. A reset after a seek back must not pass the records that were not stored.
-    pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
-        let is_new_log = !self.is_of_topic(topic_id);
-        let before = self.position.replace(position).map(|before| before.offset);
-        self.first_unstored
-            .take_if(|first| is_new_log || self.handled.is_some_and(|handled| first.offset < handled.offset));
-        let is_past = |follower: &FetchPosition| {
-            follower.offset > position.offset && before.is_none_or(|before| before > position.offset)
-        };
-        for (follower, follows_start) in
-            [(&mut self.handled, self.is_start_handled), (&mut self.committed, true)]
-        {
-            let is_level =
-                follower.map(|follower| follower.offset) == before && (follows_start || before.is_some());
-            if is_new_log {
-                *follower = follows_start.then_some(position);
-            } else if is_level || follower.as_ref().is_some_and(is_past) {
-                *follower = Some(position);
-            }
-        }
-        if let Some(first) = self.first_unstored {
-            self.handled = self.handled.map(|handled| earlier(handled, first));
-        }
-        self.unconfirmed.take_if(|commit| is_new_log || is_past(commit));
-        if !topic_id.is_zero() {
-            self.topic_id = topic_id;
-        }
-    }
-}
-
-/// Returns the lower position, or the first of two at the same offset.
-fn earlier(first: FetchPosition, second: FetchPosition) -> FetchPosition {
-    if second.offset < first.offset { second } else { first }
 }

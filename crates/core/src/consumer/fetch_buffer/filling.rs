@@ -3,9 +3,10 @@
 use milena_protocol::Uuid;
 
 use super::buffered_partition::{PartitionHealth, Received};
-use super::{BufferState, FetchBuffer};
+use super::{BufferState, FetchBuffer, NodeShare};
 use crate::cluster::{NodeId, TopicPartition};
-use crate::consumer::{FetchId, FetchPosition, FetchedBatches, SparseResponses};
+use crate::consumer::fetched_batches::SparseResponses;
+use crate::consumer::{FetchId, FetchPosition, FetchedBatches, Handling};
 use crate::error::Error;
 
 /// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
@@ -13,15 +14,10 @@ use crate::error::Error;
 const READ_AHEAD_SHARE: usize = 4;
 
 impl FetchBuffer {
-    /// Adds fetched batches. Returns false and drops them if they were requested before the last assignment or seek, or if the
-    /// partition [is behind](Self::is_behind).
+    /// Adds fetched batches. Returns false and drops them if they were requested before the last assignment or seek.
     pub(in crate::consumer) fn push(&self, id: FetchId, node: NodeId, fetched: FetchedBatches) -> bool {
         self.with(|state| {
             let partition = fetched.partition.clone();
-            if self.note_behind(state, &partition, node) {
-                state.changed.insert(partition);
-                return false;
-            }
             if state.compactor.is_due(&fetched, state.partitions.len()) {
                 state.release_sparse_responses();
             }
@@ -31,22 +27,24 @@ impl FetchBuffer {
                 return false;
             };
             buffered.health = PartitionHealth::Good;
-            let is_new_end = buffered.progress.high_watermark.replace(fetched.high_watermark)
-                != Some(fetched.high_watermark);
-            let end =
-                (is_at_end && (is_new_end || !fetched.batches.is_empty())).then_some(fetched.next_offset);
-            buffered.progress.log_start_offset = fetched.log_start_offset;
-            let memory = fetched.memory();
-            if !fetched.batches.is_empty() {
+            buffered.log.start_offset = fetched.log_start_offset;
+            buffered.log.high_watermark = Some(fetched.high_watermark);
+            let (was_empty, has_batches) = (!buffered.has_unread(), !fetched.batches.is_empty());
+            let (end, memory) = (fetched.next_offset, fetched.memory());
+            if has_batches {
                 buffered.unread.push(node, fetched, &self.config);
-                state.nodes.entry(node).or_default().bytes += memory;
-                state.wake_reader(&partition);
             }
-            if let Some(offset) = end
-                && let Some(buffered) = state.current(id, &partition)
-            {
-                buffered.unread.queue.push_back(Received::EndReached(offset));
-                state.wake_reader(&partition);
+            let is_new_end = is_at_end && buffered.log.reported_end.replace(end) != Some(end);
+            if is_new_end {
+                buffered.unread.queue.push_back(Received::EndReached(end));
+            }
+            if has_batches {
+                let share = state.nodes.entry(node).or_default();
+                share.bytes += memory;
+                share.needs_review |= share.is_crowded();
+            }
+            if has_batches || is_new_end {
+                state.wake_reader(&partition, was_empty);
             }
             true
         })
@@ -66,9 +64,10 @@ impl FetchBuffer {
         self.with(|state| {
             let Some(buffered) = state.current(id, partition) else { return };
             if ![health, PartitionHealth::Failed].contains(&buffered.health) {
+                let was_empty = !buffered.has_unread();
                 buffered.health = health;
                 buffered.unread.queue.push_back(Received::Failed(error));
-                state.wake_reader(partition);
+                state.wake_reader(partition, was_empty);
             }
         });
     }
@@ -87,9 +86,9 @@ impl FetchBuffer {
                 let empty = FetchedBatches::empty(partition.clone(), topic_id, position);
                 buffered.unread.queue.push_back(Received::Batches(NodeId::MIN, empty));
             } else {
-                buffered.unread.current = None;
-                buffered.progress.move_to(position, topic_id);
-                if state.is_transactional {
+                buffered.move_to(position, topic_id);
+                // The session may have to commit this start.
+                if state.options.handling == Handling::Transaction {
                     state.wakers.extend(state.reader.waker.take());
                 }
             }
@@ -105,11 +104,12 @@ impl FetchBuffer {
                 .broker_limit()
                 .min(state.options.unread_limit.map_or(usize::MAX, |total| total.div_ceil(brokers)));
             let read_ahead = limit.div_ceil(READ_AHEAD_SHARE);
+            let share = state.nodes.entry(node).or_default();
             // A slow reader must not stop the others, so the limit applies to each partition: see `is_behind`.
-            if state.is_split {
+            share.crowded_above = (!state.own_readers.is_empty()).then_some(limit - read_ahead);
+            if share.crowded_above.is_some() {
                 return Some(read_ahead);
             }
-            let share = state.nodes.entry(node).or_default();
             if share.bytes >= read_ahead && share.wake_at_bytes.replace(read_ahead / 2).is_none() {
                 // If the reader waits, the records are those of paused partitions, and the reader drops them.
                 state.wakers.extend(state.reader.waker.take());
@@ -120,38 +120,51 @@ impl FetchBuffer {
 
     /// Whether the reader of a partition has nothing to read, and waits.
     pub(in crate::consumer) fn is_awaited(&self, partition: &TopicPartition) -> bool {
-        self.with(|state| {
-            let own_reader = state.partitions.get(partition).and_then(|known| known.reader.waker.as_ref());
-            if state.is_split { own_reader.is_some() } else { state.reader.waker.is_some() }
-        })
+        self.with(|state| state.is_awaited(partition))
     }
 
     /// Returns the size to which the fetch of a partition may grow. Each reader holds one fetch that the broker's limit does not count.
     pub(in crate::consumer) fn reader_share(&self) -> usize {
-        let readers = self.with(|state| if state.is_split { state.partitions.len() } else { 1 });
+        let readers =
+            self.with(|state| if state.own_readers.is_empty() { 1 } else { state.partitions.len() });
         self.config.broker_limit() / readers.max(1)
     }
 
-    /// Whether a partition's own reader must read more before the next fetch. This is the case with max.partition.fetch.bytes unread,
-    /// and with fetch.max.bytes unread from the broker, unless the reader waits.
+    /// Whether the next fetch must leave a partition out until its reader has read more. Only while there are several readers.
+    ///
+    /// That is the case if the partition's own reader has max.partition.fetch.bytes unread, or if another response could exceed the
+    /// broker's limit. But a reader that waits always gets records, because the others may never read theirs. So the memory exceeds the
+    /// limit by at most one fetch for each reader, and no fetched record is dropped to make room for another reader.
     pub(in crate::consumer) fn is_behind(&self, partition: &TopicPartition, node: NodeId) -> bool {
-        self.with(|state| self.note_behind(state, partition, node))
-    }
-
-    fn note_behind(&self, state: &mut BufferState, partition: &TopicPartition, node: NodeId) -> bool {
-        if !state.is_split {
-            return false;
-        }
-        let is_node_full =
-            state.nodes.get(&node).is_some_and(|share| share.bytes >= self.config.broker_limit());
-        let Some(buffered) = state.partitions.get_mut(partition) else { return false };
-        buffered.reader.is_behind = buffered.unread.bytes >= self.config.partition_limit()
-            || is_node_full && buffered.reader.waker.is_none();
-        buffered.reader.is_behind
+        self.with(|state| {
+            if state.own_readers.is_empty() {
+                return false;
+            }
+            let must_yield =
+                state.nodes.get(&node).is_some_and(NodeShare::is_crowded) && !state.is_awaited(partition);
+            let Some(buffered) = state.partitions.get_mut(partition) else { return false };
+            let is_full = state.own_readers.contains(partition)
+                && buffered.unread.bytes >= self.config.partition_limit();
+            buffered.reader.is_behind = is_full || must_yield;
+            buffered.reader.is_behind
+        })
     }
 }
 
 impl BufferState {
+    /// Marks the partitions as changed that may be [behind](FetchBuffer::is_behind) because of the records of others.
+    pub(super) fn review_crowded_shares(&mut self) {
+        if !self.nodes.values().any(|share| share.needs_review) {
+            return;
+        }
+        self.nodes.values_mut().for_each(|share| share.needs_review = false);
+        for (partition, buffered) in &self.partitions {
+            if !buffered.reader.is_behind && !self.is_awaited(partition) {
+                self.changed.insert(partition.clone());
+            }
+        }
+    }
+
     fn release_sparse_responses(&mut self) {
         let sparse = SparseResponses::find(self.held_batches().map(|fetched| &*fetched));
         for fetched in self.held_batches() {

@@ -3,8 +3,8 @@
 //! The application changes its partitions here, so a seek or a pause takes effect at once. The driver follows with
 //! [`FetchBuffer::take_changes`].
 //!
-//! Start with `BufferedPartition`. The driver adds records to it (`filling`), the application takes them (`reading`), and commits ask
-//! which of them are handled (`positions`).
+//! Start with `BufferedPartition`. The driver adds records to it (`filling`), the application takes them (`reading`), and each such step is
+//! an event for its `PartitionOffsets`. They are under the buffer's lock (`positions`), but the buffer decides nothing about commits.
 
 mod assignment;
 mod buffered_partition;
@@ -18,12 +18,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
-use super::{ConsumerConfig, FetchId, FetchedBatches, ResponseCompactor};
+use super::fetched_batches::ResponseCompactor;
+use super::{ConsumerConfig, FetchId, FetchedBatches, Handling};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
 use crate::invariant::CHECKED_PARTITIONS_MAX;
-use crate::sync::{AtomicI64, Mutex, Ordering};
-use buffered_partition::{BufferedPartition, Received};
+use crate::sync::Mutex;
+use buffered_partition::{BufferedPartition, Received, UnreadRecords};
+pub use positions::PartitionStatus;
 
 /// What a reader takes from the buffer.
 #[derive(Debug)]
@@ -37,27 +39,12 @@ pub enum FetchOutcome {
     Failed(TopicPartition, Error),
 }
 
-impl FetchOutcome {
-    /// Returns the partition.
-    pub fn partition(&self) -> &TopicPartition {
-        match self {
-            Self::Batches(fetched) => &fetched.partition,
-            Self::EndReached(partition, _) | Self::Failed(partition, _) => partition,
-        }
-    }
-}
-
-/// The value of [`StreamLease::next_offset`] when the stream must return no more of its records.
-const LEASE_ENDED: i64 = i64::MAX;
-
 /// The buffer between the driver and the application. It is locked for each poll and for each partition in a fetch response, not
 /// for each record.
 #[derive(Debug)]
 pub(super) struct FetchBuffer {
     config: Arc<ConsumerConfig>,
     state: Mutex<BufferState>,
-    /// [`StreamLease::next_offset`], for access without the lock.
-    stream_offset: Arc<AtomicI64>,
 }
 
 #[derive(Debug, Default)]
@@ -68,22 +55,12 @@ struct BufferState {
     nodes: BTreeMap<NodeId, NodeShare>,
     compactor: ResponseCompactor,
     last_id: FetchId,
-    /// A partition that was removed with uncommitted records. A transaction with their results must not commit.
-    lost: Option<TopicPartition>,
-    /// Whether a group has ever assigned partitions. Other members may then own those that this consumer has lost.
-    has_been_member: bool,
+    /// The positions of the last partitions that were given up with uncommitted records. A transaction with their results must not commit.
+    lost: BTreeMap<TopicPartition, i64>,
     /// The version of the newest subscription that was applied to a partition.
     subscription_version: u64,
-    /// Whether a `TransactLoop` reads. A seek then waits for the transaction that has records of its partition, and records wait
-    /// for the commit of their partition's start.
-    is_transactional: bool,
-    /// Whether the next transaction must commit the unchanged offsets too.
-    is_renewal_due: bool,
     reader: SharedReader,
-    /// Whether each partition has its own reader, instead of `reader`.
-    is_split: bool,
-    /// Whether only [`FetchBuffer::store`] and commits mark records as handled.
-    stores_offsets: bool,
+    own_readers: OwnReaders,
     /// The readers to wake when the lock is released.
     wakers: Vec<Waker>,
     /// Whether the current poll must wake the driver.
@@ -92,34 +69,46 @@ struct BufferState {
     options: BufferOptions,
 }
 
-/// What librdkafka's consumer has, and Kafka's does not.
+/// How the application reads.
 #[derive(Debug, Default)]
 struct BufferOptions {
+    handling: Handling,
+    /// Whether polls lease their records to a stream.
+    is_streaming: bool,
     /// The limit for the unread records from all brokers together.
     unread_limit: Option<usize>,
     /// Whether the application gets [`FetchOutcome::EndReached`].
     reports_ends: bool,
 }
 
-/// The reader of all partitions.
+/// The reader of all partitions that have none of their own.
 #[derive(Debug, Default)]
 struct SharedReader {
     /// The partitions that may have unread records. They take turns.
     ready: VecDeque<TopicPartition>,
     /// The partition of the last poll. The application may not have handled its records yet.
     last_polled: Option<TopicPartition>,
-    stream: StreamLease,
     waker: Option<Waker>,
+    /// Woken each time one of its partitions is no longer empty.
+    watcher: Option<Waker>,
 }
 
-/// A stream takes many records, but returns them one by one. The position follows the records that it has returned.
+/// The partitions that have their own reader, so that a slow one does not delay the others.
 #[derive(Debug, Default)]
-struct StreamLease {
-    /// Whether a stream reads.
-    is_open: bool,
-    /// The partition whose records the stream has.
-    partition: Option<TopicPartition>,
-    next_offset: Arc<AtomicI64>,
+struct OwnReaders {
+    has_all: bool,
+    /// Single partitions, each with what to wake when it is no longer empty. They outlive assignments.
+    queues: BTreeMap<TopicPartition, Waker>,
+}
+
+impl OwnReaders {
+    fn contains(&self, partition: &TopicPartition) -> bool {
+        self.has_all || self.queues.contains_key(partition)
+    }
+
+    fn is_empty(&self) -> bool {
+        !self.has_all && self.queues.is_empty()
+    }
 }
 
 /// The memory of the unread records from one broker.
@@ -128,19 +117,26 @@ struct NodeShare {
     bytes: usize,
     /// The driver waits until at most this many bytes are left.
     wake_at_bytes: Option<usize>,
+    /// While partitions have their own readers: with more bytes than this, only readers that wait get records.
+    crowded_above: Option<usize>,
+    /// Whether records have arrived in a crowded share, so that the next fetch must leave out the readers that do not wait.
+    needs_review: bool,
+}
+
+impl NodeShare {
+    fn is_crowded(&self) -> bool {
+        self.crowded_above.is_some_and(|limit| self.bytes > limit)
+    }
 }
 
 impl FetchBuffer {
     pub(super) fn new(config: &Arc<ConsumerConfig>) -> Self {
-        let state = BufferState::default();
-        let stream_offset = Arc::clone(&state.reader.stream.next_offset);
-        Self { config: Arc::clone(config), state: Mutex::new(state), stream_offset }
+        Self { config: Arc::clone(config), state: Mutex::new(BufferState::default()) }
     }
 
     /// Locks the state for `access`, and wakes readers afterwards.
     fn with<T>(&self, access: impl FnOnce(&mut BufferState) -> T) -> T {
         let mut state = self.state.lock();
-        state.follow_stream(self.stream_offset.load(Ordering::Relaxed));
         let result = access(&mut state);
         let wakers = std::mem::take(&mut state.wakers);
         drop(state);
@@ -165,7 +161,7 @@ impl FetchBuffer {
     pub(super) fn close(&self) {
         self.with(|state| {
             state.is_closed = true;
-            state.end_lease();
+            state.partitions.values_mut().for_each(BufferedPartition::end_lease);
             let readers = state.partitions.values_mut().filter_map(|buffered| buffered.reader.waker.take());
             state.wakers.extend(readers.chain(state.reader.waker.take()));
         });
@@ -187,9 +183,10 @@ impl FetchBuffer {
                 *memory.entry(*node).or_default() += fetched.memory();
             }
             assert_eq!(buffered.unread.bytes, bytes, "the unread bytes of {partition}");
-            let is_held = state.is_transactional && buffered.unsaved_start(&self.config).is_some();
+            let is_held = buffered.is_held(state.options.handling, &self.config);
             let has_records = buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
-            let needs_turn = buffered.reader.is_listed || (has_records && !state.is_split);
+            let needs_turn =
+                buffered.reader.is_listed || (has_records && !state.own_readers.contains(partition));
             assert!(!needs_turn || ready.contains(partition), "{partition} is missing in the reader's list");
         }
         for (node, share) in &state.nodes {
@@ -204,16 +201,34 @@ impl BufferState {
         self.partitions.get_mut(partition).filter(|buffered| buffered.id == id)
     }
 
-    /// Wakes the reader of a partition that may have unread records.
-    fn wake_reader(&mut self, partition: &TopicPartition) {
+    /// Wakes the reader of a partition that may have unread records. `was_empty` says whether a poll would have found nothing before.
+    fn wake_reader(&mut self, partition: &TopicPartition, was_empty: bool) {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
-        if self.is_split {
-            return self.wakers.extend(buffered.reader.waker.take());
+        let watcher = if self.own_readers.contains(partition) {
+            self.wakers.extend(buffered.reader.waker.take());
+            self.own_readers.queues.get(partition)
+        } else {
+            if !std::mem::replace(&mut buffered.reader.is_listed, true) {
+                self.reader.ready.push_back(partition.clone());
+            }
+            self.wakers.extend(self.reader.waker.take());
+            self.reader.watcher.as_ref()
+        };
+        self.wakers.extend(
+            watcher.filter(|_| was_empty && buffered.is_readable() && buffered.has_unread()).cloned(),
+        );
+    }
+
+    /// Whether the reader of a partition has nothing to read, and waits. An empty queue always does, because it may wait for its waker.
+    fn is_awaited(&self, partition: &TopicPartition) -> bool {
+        let Some(buffered) = self.partitions.get(partition) else { return false };
+        if self.own_readers.queues.contains_key(partition) {
+            !buffered.has_unread()
+        } else if self.own_readers.has_all {
+            buffered.reader.waker.is_some()
+        } else {
+            self.reader.waker.is_some()
         }
-        if !std::mem::replace(&mut buffered.reader.is_listed, true) {
-            self.reader.ready.push_back(partition.clone());
-        }
-        self.wakers.extend(self.reader.waker.take());
     }
 
     /// Subtracts records that have left their queue from the share of their broker.
@@ -233,23 +248,12 @@ impl BufferState {
         self.changed.insert(partition.clone());
     }
 
-    fn follow_stream(&mut self, next_offset: i64) {
-        let leased = self.reader.stream.partition.as_ref();
-        if let Some(buffered) = leased.and_then(|partition| self.partitions.get_mut(partition)) {
-            buffered.follow_stream(next_offset, self.stores_offsets);
-        }
-    }
-
-    /// Takes back the records that the stream has not returned.
-    fn end_lease(&mut self) {
-        let next_offset = self.reader.stream.next_offset.swap(LEASE_ENDED, Ordering::Relaxed);
-        self.follow_stream(next_offset);
-        self.reader.stream.partition = None;
-    }
-
-    fn end_lease_of(&mut self, partition: &TopicPartition) {
-        if self.reader.stream.partition.as_ref() == Some(partition) {
-            self.end_lease();
-        }
+    /// Drops all unread records of a partition, and gives it a new id, so that the responses in flight are dropped too.
+    fn clear(&mut self, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
+        self.drop_queue(partition);
+        let buffered = self.partitions.get_mut(partition)?;
+        buffered.end_lease();
+        (buffered.id, buffered.unread) = (self.last_id.advance(), UnreadRecords::default());
+        Some(buffered)
     }
 }

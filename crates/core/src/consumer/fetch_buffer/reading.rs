@@ -1,16 +1,15 @@
 //! The application's side of the buffer: it takes records.
 
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
-use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, Received, UnreadRecords};
-use super::{BufferState, FetchBuffer, FetchOutcome, LEASE_ENDED};
+use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, Received};
+use super::{BufferState, FetchBuffer, FetchOutcome};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::fetched_batches::StopPartition;
 use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchedBatches};
 use crate::error::Error;
 use crate::invariant::bug;
 use crate::signal::Signal;
-use crate::sync::Ordering;
 
 /// What a reader finds in the buffer.
 enum NextRead {
@@ -23,7 +22,15 @@ enum NextRead {
 
 impl StopPartition for FetchBuffer {
     fn stop_at(&self, id: FetchId, partition: &TopicPartition, offset: i64) {
-        self.with(|state| state.stop_at(id, partition, offset));
+        self.with(|state| {
+            if state
+                .partitions
+                .get_mut(partition)
+                .is_some_and(|buffered| !buffered.offsets().has_sought_since(id))
+            {
+                state.stop(partition, FetchPosition::new(offset));
+            }
+        });
     }
 }
 
@@ -67,36 +74,47 @@ impl FetchBuffer {
     /// Gives each partition its own reader, so that a slow reader does not delay the others.
     pub(in crate::consumer) fn split(&self) {
         self.with(|state| {
-            state.is_split = true;
+            state.own_readers.has_all = true;
             state.reader.last_polled = None;
         });
     }
 
-    /// Sets whether the application reads through a stream. If so, only [`advance_stream`](Self::advance_stream) moves the position.
-    pub(in crate::consumer) fn set_streaming(&self, is_open: bool) {
+    /// Gives one partition its own reader, or returns it to the shared one.
+    pub(in crate::consumer) fn set_queue(&self, partition: &TopicPartition, waker: Option<Waker>) {
         self.with(|state| {
-            state.end_lease();
-            state.reader.stream.is_open = is_open;
+            match waker {
+                Some(waker) => state.own_readers.queues.insert(partition.clone(), waker),
+                None => state.own_readers.queues.remove(partition),
+            };
+            if let Some(buffered) = state.partitions.get_mut(partition) {
+                buffered.end_lease();
+            }
+            state.changed.insert(partition.clone());
+            state.fetch_for_shared_reader();
+            state.wake_reader(partition, true);
         });
+    }
+
+    pub(in crate::consumer) fn watch_main_queue(&self, waker: Waker) {
+        self.with(|state| state.reader.watcher = Some(waker));
+    }
+
+    /// Sets whether the application reads through a stream. If so, the stream moves the position, not the poll.
+    pub(in crate::consumer) fn set_streaming(&self, is_streaming: bool) {
+        self.with(|state| state.options.is_streaming = is_streaming);
     }
 
     /// Makes a stream poll again for the records that it has not returned.
     pub(in crate::consumer) fn take_back_streamed(&self) {
-        self.with(BufferState::end_lease);
-    }
-
-    /// Moves the position within the records of the stream's last poll. Returns false if they were taken back.
-    #[inline]
-    pub(in crate::consumer) fn advance_stream(&self, next_offset: i64) -> bool {
-        self.stream_offset.fetch_max(next_offset, Ordering::Relaxed) != LEASE_ENDED
+        self.with(|state| state.partitions.values_mut().for_each(BufferedPartition::end_lease));
     }
 }
 
 impl BufferState {
     fn next_of_any(&mut self, config: &ConsumerConfig, cx: &Context<'_>) -> NextRead {
-        self.end_lease();
         while let Some(partition) = self.reader.ready.front().cloned() {
-            if let Some(next) = self.take_next(&partition, config) {
+            let is_shared = !self.own_readers.contains(&partition);
+            if is_shared && let Some(next) = self.take_next(&partition, config) {
                 return next;
             }
             self.reader.ready.pop_front();
@@ -104,15 +122,18 @@ impl BufferState {
                 bug!("{partition} is in the list of the reader, but is not assigned");
                 continue;
             };
-            let is_held = self.is_transactional && buffered.unsaved_start(config).is_some();
+            let is_held = buffered.is_held(self.options.handling, config);
             buffered.reader.is_listed =
-                buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
+                is_shared && buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
             if buffered.reader.is_listed {
                 self.reader.ready.push_back(partition);
             }
         }
         self.reader.waker = Some(cx.waker().clone());
         self.evict_paused();
+        if !self.own_readers.is_empty() {
+            self.fetch_for_shared_reader();
+        }
         let has_ended =
             |known: &BufferedPartition| known.health == PartitionHealth::Failed && !known.has_unread();
         if self.partitions.values().all(has_ended) { NextRead::Ended } else { NextRead::Pending }
@@ -143,23 +164,17 @@ impl BufferState {
             self.requeue_current(partition);
             return None;
         }
-        if self.is_transactional && buffered.unsaved_start(config).is_some() {
+        if buffered.is_held(self.options.handling, config) {
             return None;
         }
-        if let Some((current, offset)) = buffered.rest() {
-            let mut part = current.part(offset, config.max_poll_records);
-            part.origin.id = buffered.id;
-            buffered.progress.polled_topic_id = part.topic_id;
-            if self.reader.stream.is_open {
-                self.reader.stream.partition = Some(partition.clone());
-                self.reader.stream.next_offset.store(offset, Ordering::Relaxed);
-            } else {
-                buffered.progress.position = Some(part.end());
-            }
-            self.reader.last_polled = (!self.is_split).then(|| partition.clone());
+        let is_shared = !self.own_readers.contains(partition);
+        if let Some(part) = buffered.take_part(config.max_poll_records, self.options.is_streaming) {
+            // With librdkafka, a rebalance waits only for its callback.
+            self.reader.last_polled =
+                (is_shared && !self.options.handling.is_librdkafka()).then(|| partition.clone());
             return Some(NextRead::Outcome(FetchOutcome::Batches(part)));
         }
-        if buffered.unread.current.take().is_some() && !self.is_split {
+        if buffered.unread.current.take().is_some() && is_shared {
             return None;
         }
         let (id, received) = (buffered.id, buffered.unread.pop()?);
@@ -199,7 +214,7 @@ impl BufferState {
             self.wakes_driver = true;
         }
         let Some(buffered) = self.current(id, &partition) else { return };
-        buffered.progress.move_to(fetched.start(), fetched.topic_id);
+        buffered.move_to(fetched.start(), fetched.topic_id);
         buffered.unread.current = Some(fetched);
         buffered.unread.is_verifying = false;
         if let Some(error) = damage {
@@ -208,38 +223,42 @@ impl BufferState {
         }
     }
 
-    fn stop_at(&mut self, id: FetchId, partition: &TopicPartition, offset: i64) {
-        if self.partitions.get(partition).is_none_or(|buffered| buffered.progress_since > id) {
-            return;
-        }
-        self.end_lease_of(partition);
-        self.drop_queue(partition);
+    /// Moves the position back, and returns no more records until a seek.
+    pub(super) fn stop(&mut self, partition: &TopicPartition, position: FetchPosition) {
         self.wakes_driver = true;
-        let Some(buffered) = self.partitions.get_mut(partition) else {
+        let Some(buffered) = self.clear(partition) else {
             return bug!("{partition} was removed while it was stopped");
         };
-        (buffered.id, buffered.health) = (self.last_id.advance(), PartitionHealth::Failed);
-        buffered.unread = UnreadRecords::default();
-        let progress = &mut buffered.progress;
-        for position in [&mut progress.position, &mut progress.handled, &mut progress.unconfirmed] {
-            if position.is_some_and(|position| position.offset > offset) {
-                *position = Some(FetchPosition::new(offset));
+        buffered.health = PartitionHealth::Failed;
+        buffered.offsets().stopped(position);
+    }
+
+    /// Lets the driver fetch the partitions of the shared reader again that were left out in favour of other readers.
+    fn fetch_for_shared_reader(&mut self) {
+        for (partition, buffered) in &mut self.partitions {
+            if buffered.reader.is_behind && !self.own_readers.contains(partition) {
+                buffered.reader.is_behind = false;
+                self.changed.insert(partition.clone());
+                self.wakes_driver = true;
             }
         }
     }
 
     /// Drops the queued records of paused partitions if they keep the driver from fetching others. The log still has them.
     fn evict_paused(&mut self) {
-        let is_full = self.nodes.values().any(|share| share.wake_at_bytes.is_some());
+        let is_full = self.nodes.values().any(|share| share.wake_at_bytes.is_some() || share.is_crowded());
         if !is_full || !self.partitions.values().any(BufferedPartition::is_readable) {
             return;
         }
         let mut evicted = Vec::new();
         for (partition, buffered) in self.partitions.iter_mut() {
-            if let Some(first) = buffered.unread.queue.iter().find_map(Received::batches) {
+            if !self.own_readers.contains(partition)
+                && let Some(first) = buffered.unread.queue.iter().find_map(Received::batches)
+            {
                 buffered.id = self.last_id.advance();
                 buffered.start = first.resumption();
                 buffered.health = PartitionHealth::Good;
+                buffered.log.reported_end = None;
                 evicted.push(partition.clone());
             }
         }

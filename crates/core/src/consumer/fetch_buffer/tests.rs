@@ -6,11 +6,10 @@ use std::task::{Context, Poll};
 use milena_protocol::Uuid;
 use milena_protocol::messages::fetch_response::PartitionData;
 
-use super::buffered_partition::PartitionProgress;
 use super::*;
 use crate::consumer::fetched_batches::SharedResponse;
 use crate::consumer::fetched_batches::tests::batch_at;
-use crate::consumer::{BatchOrigin, FetchPosition, FetchStart, RecordOrigin, StartAt, errors};
+use crate::consumer::{BatchOrigin, FetchPosition, PartitionOffsets, RecordOrigin, StartAt, errors};
 use crate::error::ErrorKind;
 use crate::signal::Signal;
 
@@ -59,6 +58,14 @@ fn take(buffer: &FetchBuffer) -> Poll<Option<(i32, i64)>> {
     poll(buffer, &Signal::default()).map(|taken| taken.map(place))
 }
 
+fn committable(buffer: &FetchBuffer) -> i64 {
+    buffer.positions(PartitionOffsets::committable)[0].1.offset
+}
+
+fn store(buffer: &FetchBuffer, position: FetchPosition, origin: RecordOrigin) {
+    buffer.with_offsets(&partition(0), |offsets| offsets.stored(position, "", origin));
+}
+
 fn position(buffer: &FetchBuffer) -> Option<i64> {
     buffer.position(&partition(0)).map(|position| position.offset)
 }
@@ -94,8 +101,18 @@ fn consumer_21_broker_with_much_unread_waits_until_half_is_read() {
 fn consumer_21_slow_readers_stay_within_both_limits() {
     let (buffer, ids) = buffer();
     buffer.split();
-    let fill = |id, index| (0..99).take_while(|offset| buffer.push(id, 1, fetched(index, *offset))).count();
-    assert_eq!((fill(ids[0], 0), fill(ids[1], 1)), (10, 6));
+    assert_eq!(buffer.room(1, 1), Some(4 * fetched(0, 0).memory()));
+    let fill = |id, index| {
+        let fetch = |offset: &i64| {
+            !buffer.is_behind(&partition(index), 1) && buffer.push(id, 1, fetched(index, *offset))
+        };
+        (0..99).take_while(fetch).count()
+    };
+    assert_eq!(
+        (fill(ids[0], 0), fill(ids[1], 1)),
+        (10, 3),
+        "another response of four batches could exceed the limit"
+    );
     buffer.assign([0, 1, 2].map(|id| (partition(id), StartAt::Offset(0))).into());
     assert!(buffer.is_behind(&partition(2), 1), "the broker's share is full");
     let (driver, mut cx) = (Signal::default(), Context::from_waker(Waker::noop()));
@@ -109,11 +126,13 @@ fn consumer_21_slow_readers_stay_within_both_limits() {
 fn consumer_02_older_subscription_does_not_undo_a_newer_one() {
     let (buffer, [id, _]) = buffer();
     buffer.push(id, 1, fetched(0, 0));
-    buffer.select(2, |_| false);
-    buffer.select(1, |_| true);
-    assert_eq!(take(&buffer), Poll::Pending);
-    buffer.select(3, |_| true);
+    buffer.select(2, |_| true);
+    buffer.select(1, |_| false);
     assert_eq!(take(&buffer), Poll::Ready(Some((0, 0))));
+    buffer.push(id, 1, fetched(0, 1));
+    buffer.select(4, |_| false);
+    assert_eq!([3, 5].map(|version| buffer.select(version, |_| true)), [false, true]);
+    assert_eq!(take(&buffer), Poll::Pending);
 }
 
 #[test]
@@ -212,7 +231,7 @@ fn consumer_27_undecodable_record_is_never_committed() {
         origin.stop_at(&partition(0), 1);
         buffer.mark_handled(None);
         assert_eq!((take(&buffer), position(&buffer)), (Poll::Pending, Some(1)));
-        assert_eq!(buffer.handled()[0].1.offset, 1);
+        assert_eq!(committable(&buffer), 1);
     }
 }
 
@@ -263,7 +282,7 @@ fn reset_moves_the_position_after_the_unread_records() {
     buffer.set_position(id, &partition(0), FetchPosition::new(50), Uuid::ZERO);
     assert_eq!((position(&buffer), take(&buffer)), (Some(0), Poll::Ready(Some((0, 0)))));
     buffer.mark_handled(None);
-    assert_eq!((take(&buffer), buffer.handled()[0].1.offset), (Poll::Pending, 50));
+    assert_eq!((take(&buffer), committable(&buffer)), (Poll::Pending, 50));
 }
 
 #[test]
@@ -282,23 +301,26 @@ fn lag_is_the_distance_to_the_high_watermark() {
 fn offsets_are_stored_again_after_a_truncation() {
     let (buffer, [id, _]) = buffer();
     buffer.set_position(id, &partition(0), FetchPosition::new(9), Uuid::ZERO);
-    buffer.mark_committed(&partition(0), FetchPosition::new(8));
+    buffer.convert(Handling::Store);
+    buffer.confirm_transaction(&partition(0), FetchPosition::new(8), Uuid::ZERO, id);
     buffer.set_position(id, &partition(0), FetchPosition::new(3), Uuid::ZERO);
-    buffer.store(&partition(0), FetchPosition::new(4), RecordOrigin::default());
-    assert_eq!(buffer.handled()[0].1.offset, 4);
+    buffer.push(id, 1, fetched(0, 3));
+    assert!(take(&buffer).is_ready());
+    store(&buffer, FetchPosition::new(4), RecordOrigin::default());
+    assert_eq!(committable(&buffer), 4);
 }
 
 #[test]
 fn consumer_82_record_from_before_a_truncation_is_not_stored() {
     let (buffer, [id, _]) = buffer();
-    buffer.require_store();
+    buffer.convert(Handling::Store);
     buffer.push(id, 1, fetched(0, 0));
     let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
         panic!()
     };
     buffer.set_position(id, &partition(0), FetchPosition::new(0), Uuid::ZERO);
-    buffer.store(&partition(0), FetchPosition::new(1), polled.record_origin());
-    assert_eq!(buffer.handled()[0].1.offset, 0);
+    store(&buffer, FetchPosition::new(1), polled.record_origin());
+    assert_eq!(committable(&buffer), 0);
 }
 
 /// Offset 0 is stored, and offset 1 is in work. The seeks go to a deleted offset, and auto.offset.reset moves the position to the end.
@@ -306,7 +328,7 @@ fn consumer_82_record_from_before_a_truncation_is_not_stored() {
 fn consumer_82_reset_after_a_seek_passes_no_unstored_record() {
     for seeks in 1..=2 {
         let (buffer, [id, _]) = buffer();
-        buffer.require_store();
+        buffer.convert(Handling::Store);
         let origins = [0, 1].map(|offset| {
             buffer.push(id, 1, fetched(0, offset));
             let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
@@ -314,14 +336,14 @@ fn consumer_82_reset_after_a_seek_passes_no_unstored_record() {
             };
             polled.record_origin()
         });
-        buffer.store(&partition(0), FetchPosition::new(1), origins[0]);
+        store(&buffer, FetchPosition::new(1), origins[0]);
         assert!((0..seeks).all(|_| buffer.seek(&partition(0), StartAt::Offset(0))));
         let id = buffer.take_changes()[0].1.expect("assigned").id;
         buffer.set_position(id, &partition(0), FetchPosition::new(9), Uuid::ZERO);
-        assert_eq!(buffer.handled()[0].1.offset, 1);
-        buffer.store(&partition(0), FetchPosition::new(2), origins[1]);
+        assert_eq!(committable(&buffer), 1);
+        store(&buffer, FetchPosition::new(2), origins[1]);
         buffer.set_position(id, &partition(0), FetchPosition::new(10), Uuid::ZERO);
-        assert_eq!(buffer.handled()[0].1.offset, 2);
+        assert_eq!(committable(&buffer), 10, "no record is in work any more");
     }
 }
 
@@ -332,72 +354,23 @@ fn buffer_counts_its_partitions_and_queued_records() {
         buffer.push(id, 1, fetched(0, offset));
     }
     assert!(take(&buffer).is_ready());
+    let status = buffer.status(&partition(0));
     assert_eq!(
-        (buffer.partition_count(), buffer.prefetched(&partition(0))),
-        (2, Some((3, 3 * fetched(0, 0).size)))
+        (buffer.partition_count(), status.unread_offsets, status.unread_bytes),
+        (2, 3, 3 * fetched(0, 0).size)
     );
 }
 
 #[test]
-fn offsets_belong_to_the_topic_that_they_were_read_from() {
-    let (unknown, old, new) = (Uuid::ZERO, Uuid([1; 16]), Uuid([2; 16]));
-    for (current, read, is_replaced) in
-        [(new, old, true), (new, new, false), (new, unknown, false), (unknown, old, false)]
-    {
-        let (buffer, _) = buffer();
-        buffer.note_topic_id(&partition(0), current);
-        let origin = RecordOrigin { topic_id: read, ..RecordOrigin::default() };
-        assert_eq!(buffer.is_topic_replaced(&partition(0), origin), is_replaced);
-        buffer.with(|state| state.partitions.values_mut().for_each(|it| it.progress.polled_topic_id = read));
-        let topics = [0, 1].map(|offset| buffer.topic_id_of(&partition(0), offset));
-        assert_eq!(topics, [current, if read.is_zero() { current } else { read }], "0 is the position");
+fn rdkafka_17_shared_reader_yields_to_a_full_queue_until_it_waits() {
+    let (buffer, [id, _]) = buffer();
+    buffer.set_queue(&partition(0), Some(Waker::noop().clone()));
+    buffer.room(1, 1);
+    (0..13).for_each(|offset| assert!(buffer.push(id, 1, fetched(0, offset))));
+    for is_behind in [true, false] {
+        assert!(buffer.take_changes().iter().any(|(changed, _)| *changed == partition(1)));
+        assert_eq!(buffer.is_behind(&partition(1), 1), is_behind);
+        assert_eq!(take(&buffer), Poll::Pending);
     }
-}
-
-/// Progress in the topic `Uuid([1; 16])` at offset 10, with a commit of 8 in flight.
-fn progress(handled: i64, committed: i64) -> PartitionProgress {
-    let mut progress =
-        PartitionProgress::new(FetchStart::Resume(FetchPosition::new(10), Uuid([1; 16])), Uuid::ZERO);
-    [progress.handled, progress.committed, progress.unconfirmed] =
-        [handled, committed, 8].map(|offset| Some(FetchPosition::new(offset)));
-    progress
-}
-
-/// Handled, committed and unconfirmed offsets.
-fn offsets(progress: &PartitionProgress) -> [Option<i64>; 3] {
-    [progress.handled, progress.committed, progress.unconfirmed].map(|position| Some(position?.offset))
-}
-
-#[test]
-fn move_of_the_position_marks_no_record_as_handled() {
-    let (unknown, same, other) = (Uuid::ZERO, Uuid([1; 16]), Uuid([2; 16]));
-    for ((handled, committed), (to, topic_id), expected) in [
-        ((10, 10), (20, same), [Some(20), Some(20), Some(8)]),
-        ((7, 3), (20, unknown), [Some(7), Some(3), Some(8)]),
-        ((7, 3), (8, same), [Some(7), Some(3), Some(8)]),
-        ((7, 3), (5, same), [Some(5), Some(3), None]),
-        ((15, 3), (12, same), [Some(15), Some(3), Some(8)]),
-        ((15, 3), (10, same), [Some(15), Some(3), Some(8)]),
-        ((7, 3), (20, other), [Some(20), Some(20), None]),
-    ] {
-        let mut progress = progress(handled, committed);
-        progress.move_to(FetchPosition::new(to), topic_id);
-        assert_eq!(offsets(&progress), expected, "{handled}, {committed} to {to}");
-        assert_eq!(progress.topic_id, if topic_id == other { other } else { same });
-        assert_eq!(progress.uncommitted().is_some(), expected[1] != Some(to));
-    }
-}
-
-#[test]
-fn confirmed_commit_counts_up_to_the_last_one_that_was_sent() {
-    for (handled, confirmed, expected) in [
-        (5, 8, [Some(8), Some(8), None]),
-        (9, 8, [Some(9), Some(8), None]),
-        (5, 6, [Some(6), Some(6), Some(8)]),
-        (5, 9, [Some(8), Some(8), Some(8)]),
-    ] {
-        let mut progress = progress(handled, 3);
-        progress.confirm_commit(FetchPosition::new(confirmed));
-        assert_eq!(offsets(&progress), expected, "{handled}, {confirmed}");
-    }
+    assert_eq!(buffer.status(&partition(0)).unread_offsets, 13, "the queue keeps its records");
 }

@@ -14,7 +14,7 @@ use crate::backoff::{RETRY_MIN, RetrySchedule};
 use crate::client::calls::queue_full;
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, UnsentRequest};
 use crate::cluster::TopicPartition;
-use crate::consumer::{ConsumerState, FetchId, FetchPosition, RecordOrigin, errors};
+use crate::consumer::{ConsumerState, FetchId, FetchPosition, PartitionOffsets, RecordOrigin, errors};
 use crate::error::Error;
 use crate::invariant::bug;
 use crate::metadata::{Metadata, RefreshReason};
@@ -140,7 +140,7 @@ impl CommitManager {
     /// Begins a renewal of the offsets if one is due. Returns the time of the next one.
     fn schedule_renewal(&mut self, turn: &ConsumerTurn<'_>) -> Instant {
         if self.renew_at.take_if(|at| *at <= turn.now).is_some() {
-            turn.state.buffer.begin_renewal();
+            self.channel.update(|state| state.is_renewal_due = true);
         }
         let max_age = self.config.consumer.client.metadata_max_age;
         *self.renew_at.get_or_insert(turn.now + max_age.clamp(RENEWAL_INTERVAL_MIN, RENEWAL_INTERVAL_MAX))
@@ -167,7 +167,8 @@ impl CommitManager {
         } else {
             turn.now + self.config.auto_commit_interval.max(RETRY_MIN)
         };
-        let (metadata, mut handled) = (&turn.client.metadata, turn.state.buffer.handled());
+        let (metadata, mut handled) =
+            (&turn.client.metadata, turn.state.buffer.positions(PartitionOffsets::committable));
         // Older brokers know only the name of a topic, and a missing one may be created again at any moment.
         handled.retain(|(partition, _, id)| {
             !is_recreated(partition, *id, metadata)
@@ -182,7 +183,8 @@ impl CommitManager {
         let mut calls = Vec::new();
         for mut call in self.calls.drain(..) {
             let is_foreign = |partition: &&TopicPartition| {
-                call.is_subscribed && !turn.state.buffer.is_owned_since(partition, call.last_id)
+                let is_owned = |offsets: &mut PartitionOffsets| offsets.is_owned_since(call.last_id);
+                call.is_subscribed && turn.state.buffer.with_offsets(partition, is_owned) != Some(true)
             };
             if let Some(foreign) = call.offsets.keys().find(is_foreign) {
                 call.slot.complete(Err(errors::commit_not_owned(foreign)));
@@ -267,8 +269,12 @@ impl CommitManager {
             None => Some(errors::commit_unconfirmed(partition)),
         };
         for call in &mut commit.calls {
-            for (partition, (offset, _)) in call.offsets.iter().filter(|(of, _)| error_of(of).is_none()) {
-                turn.state.buffer.confirm_commit(partition, offset.position(), call.last_id);
+            for (partition, (offset, topic_id)) in
+                call.offsets.iter().filter(|(of, _)| error_of(of).is_none())
+            {
+                turn.state.buffer.with_offsets(partition, |offsets| {
+                    offsets.commit_confirmed(offset.position(), *topic_id, call.last_id)
+                });
             }
             let error = call.offsets.keys().find_map(error_of);
             call.complete(error);

@@ -96,6 +96,11 @@ pub(super) struct WantedSubscription {
     pub(super) version: u64,
     /// Whether the driver has not seen `selection` yet.
     pub(super) is_new: bool,
+    /// Whether the member must release its partitions and leave before it follows `selection`.
+    ///
+    /// The driver sees only the latest selection. Without this, `unsubscribe` and `subscribe` in quick succession would cancel out, and a
+    /// program that wants to return to its last commit would continue behind the record at which it has failed.
+    pub(super) must_leave: bool,
     pub(super) on_leave: GroupMembershipOperation,
 }
 
@@ -112,6 +117,10 @@ pub(super) struct ChannelState {
     pub(super) readers: Option<PartitionReaders>,
     /// Whether the consumer is, or tries to become, a member.
     pub(super) is_member: bool,
+    /// Whether it has ever been one. Other members may then own the partitions that it does not have.
+    pub(super) has_been_member: bool,
+    /// Whether the next transaction must commit the unchanged offsets too.
+    pub(super) is_renewal_due: bool,
     pub(super) member: GroupMetadata,
     /// Events for the application, in order. The rebalance continues when the application has completed them.
     pub(super) events: VecDeque<RebalanceEvent>,
@@ -215,9 +224,12 @@ impl GroupChannel {
         let state = self.lock();
         let (selection, version) = (state.subscription.selection.clone(), state.subscription.version);
         drop(state);
-        self.buffer.select(version, |topic| {
+        let has_returned = self.buffer.select(version, |topic| {
             selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
         });
+        if has_returned {
+            self.lock().subscription.must_leave = true;
+        }
     }
 }
 
@@ -240,6 +252,8 @@ impl GroupChannel {
         let has_polled = state.polls.callback_began_at.is_none()
             && (state.polls.has_begun || state.polls.idle_since().is_none());
         state.is_member = has_polled && state.errors.is_empty() && !state.subscription.is_new;
+        state.has_been_member |= state.is_member;
+        state.subscription.must_leave = false;
         state.polls.wakes_driver |= !state.is_member;
         state.is_member
     }

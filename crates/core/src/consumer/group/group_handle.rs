@@ -19,7 +19,8 @@ use super::{
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
 use crate::consumer::{
-    ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, OffsetReset, RecordOrigin, StartAt, errors,
+    ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset, PartitionOffsets,
+    RecordOrigin, StartAt, errors,
 };
 use crate::error::Result;
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
@@ -68,7 +69,7 @@ impl ConsumerEngine {
         let state = MemberState { member: member.clone(), ..Default::default() };
         Self::with_group(&config.consumer, state, clock, seed, now, |engine, consumer| {
             if !config.auto_offset_store {
-                consumer.buffer.require_store();
+                consumer.buffer.convert(Handling::Store);
             }
             let channel = Arc::new(GroupChannel::new(&consumer.buffer, member));
             let (commits, new_commits) = CallQueue::new(consumer.client().signal());
@@ -105,6 +106,7 @@ impl GroupHandle {
     pub fn select(&self, selection: Option<TopicSelection>) {
         let mut state = self.channel.lock();
         state.subscription.is_new |= selection.is_some() || state.subscription.selection.is_some();
+        state.subscription.must_leave |= selection.is_none();
         state.subscription.selection = selection;
         state.subscription.version += 1;
         state.polls.has_begun = false;
@@ -116,7 +118,9 @@ impl GroupHandle {
     /// Replaces the partitions of a consumer that is not a member. With auto-commit, the handled records are committed first.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>, now: Instant) {
         if self.config.auto_commit {
-            let handled = |_: &ChannelState| Ok(to_commit(self.consumer.buffer.handled()));
+            let handled = |_: &ChannelState| {
+                Ok(to_commit(self.consumer.buffer.positions(PartitionOffsets::committable)))
+            };
             drop(self.queue_commit(handled, CommitMode::Sync, now));
         }
         self.consumer.assign(starts);
@@ -134,7 +138,8 @@ impl GroupHandle {
 
     /// Returns the id of the topic that an offset of the application belongs to. Zero if it is not known.
     pub fn topic_id_of(&self, partition: &TopicPartition, offset: i64) -> Uuid {
-        self.consumer.buffer.topic_id_of(partition, offset)
+        let topic_id = |offsets: &mut PartitionOffsets| offsets.topic_id_of(offset, RecordOrigin::default());
+        self.consumer.buffer.with_offsets(partition, topic_id).unwrap_or(Uuid::ZERO)
     }
 
     /// Returns the partitions that this member owns and whose start position is known.
@@ -197,7 +202,8 @@ impl GroupHandle {
         }
     }
 
-    /// Gives up the unhandled records of the last poll. No commit covers them, and a rebalance does not wait for them.
+    /// Gives up the unhandled records of the last poll, before the consumer gives up its partitions. No commit covers them,
+    /// and a rebalance does not wait for them.
     pub fn take_back_last_poll(&self) {
         self.consumer.buffer.take_back_last_poll();
     }
@@ -409,9 +415,21 @@ impl GroupHandle {
 
     fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit> {
         let buffer = &self.consumer.buffer;
-        if buffer.is_transactional() {
-            return Err(errors::commit_outside_transaction());
+        match (buffer.handling(), &scope) {
+            // Such a commit could pass an aborted batch, or a record whose handler still runs.
+            (handling @ Handling::Transaction, _)
+            | (handling @ Handling::Processor, CommitScope::Offsets(_) | CommitScope::Records(_)) => {
+                return Err(errors::wrong_handling("commit these offsets", handling));
+            }
+            _ => {}
         }
+        let begin_polled = |partition: &TopicPartition, offsets: &mut PartitionOffsets, is_reader: bool| {
+            let position = if is_reader { offsets.committable_by_reader() } else { offsets.committable() };
+            let position = position.filter(|_| !state.released.contains(partition))?;
+            let topic_id = offsets.origin().topic_id;
+            offsets.commit_sent(position, topic_id);
+            Some((partition.clone(), position, topic_id))
+        };
         let has_old_reader =
             |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
         let offsets: RecordOffsets = match scope {
@@ -421,13 +439,16 @@ impl GroupHandle {
                 {
                     return Err(errors::commit_not_owned(partition));
                 }
-                return Ok(to_commit(buffer.begin_commit_of_polled(None, &state.released)));
+                let is_reader = state.readers.is_none();
+                return Ok(to_commit(buffer.collect(|name, of| begin_polled(name, of.offsets(), is_reader))));
             }
             CommitScope::Partition(partition) if has_old_reader(&partition) => {
                 return Err(errors::commit_not_owned(&partition));
             }
             CommitScope::Partition(partition) => {
-                return Ok(to_commit(buffer.begin_commit_of_polled(Some(&partition), &state.released)));
+                let polled =
+                    buffer.with_offsets(&partition, |offsets| begin_polled(&partition, offsets, true));
+                return Ok(to_commit(Vec::from_iter(polled.flatten())));
             }
             CommitScope::Offsets(offsets) => offsets
                 .into_iter()
@@ -436,7 +457,9 @@ impl GroupHandle {
             CommitScope::Records(offsets) => offsets,
         };
         for (partition, (_, origin)) in &offsets {
-            if has_old_reader(partition) || !buffer.owns_record(partition, *origin) {
+            let is_owned = buffer.with_offsets(partition, |offsets| offsets.owns(*origin));
+            if has_old_reader(partition) || !is_owned.unwrap_or(!origin.is_known() || !state.has_been_member)
+            {
                 return Err(errors::commit_not_owned(partition));
             }
         }
@@ -445,8 +468,12 @@ impl GroupHandle {
                 // Without an epoch, the next member cannot notice a truncated log (field_32).
                 offset.leader_epoch =
                     offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
-                let topic_id = buffer.begin_commit(&partition, offset.position(), origin);
-                (partition, (offset, topic_id))
+                let topic_id = buffer.with_offsets(&partition, |offsets| {
+                    let topic_id = offsets.topic_id_of(offset.offset, origin);
+                    offsets.commit_sent(offset.position(), topic_id);
+                    topic_id
+                });
+                (partition, (offset, topic_id.unwrap_or(origin.topic_id)))
             };
         Ok(offsets.into_iter().map(begin).collect())
     }
@@ -457,31 +484,65 @@ impl GroupHandle {
         self.lookups.submit(|slot| Some(CommittedCall { partitions, deadline, slot }))
     }
 
-    /// From now on, polls do not mark records as handled, as with `enable.auto.offset.store=false`.
-    pub fn require_store(&self) {
-        self.consumer.buffer.require_store();
+    /// Sets how records become handled. The type that takes the consumer over calls this once, before its first poll.
+    pub fn convert(&self, handling: Handling) {
+        self.consumer.buffer.convert(handling);
     }
 
-    /// Like [`store_record`](Self::store_record), for an offset in the current assignment.
-    pub fn store(&self, partition: &TopicPartition, offset: &OffsetAndMetadata) {
-        self.store_record(partition, offset, RecordOrigin::default());
-    }
-
-    /// Marks all records before this offset as handled. From the first call on, commits cover only such offsets.
+    /// Checks whether the application may [store](Self::store_record) records itself.
     ///
-    /// `origin` is that of the last handled record. A record of an earlier assignment or of a deleted topic is ignored.
-    pub fn store_record(&self, partition: &TopicPartition, offset: &OffsetAndMetadata, origin: RecordOrigin) {
-        self.consumer.buffer.store(partition, offset.position(), origin);
+    /// # Errors
+    /// Its records become handled in another way.
+    pub fn check_store(&self) -> Result<()> {
+        match self.consumer.buffer.handling() {
+            Handling::Store | Handling::Librdkafka { .. } => Ok(()),
+            handling => Err(errors::wrong_handling("store offsets", handling)),
+        }
     }
 
-    /// Whether the consumer has had the partition of a record without a break since its poll.
-    pub fn owns_record(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
-        self.consumer.buffer.owns_record(partition, origin)
+    /// Marks all records before this offset as handled. `origin` is that of the last one, and a record of a deleted topic is ignored.
+    ///
+    /// Returns false and does nothing if the partition is not assigned, or was revoked since the record's poll.
+    pub fn store_record(
+        &self,
+        partition: &TopicPartition,
+        offset: &OffsetAndMetadata,
+        origin: RecordOrigin,
+    ) -> bool {
+        let store = |offsets: &mut PartitionOffsets| {
+            offsets.stored(offset.position(), &offset.metadata, origin);
+            offsets.owns(origin)
+        };
+        self.consumer.buffer.with_offsets(partition, store) == Some(true)
     }
 
-    /// Whether the topic of a record was deleted, and the consumer has moved to a new one with its name.
-    pub fn is_topic_replaced(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
-        self.consumer.buffer.is_topic_replaced(partition, origin)
+    /// Returns the offset to commit with [`Handling::Librdkafka`]. Auto-commit leaves out one that the group already has.
+    pub fn stored_offset(
+        &self,
+        partition: &TopicPartition,
+        is_automatic: bool,
+    ) -> Option<(OffsetAndMetadata, RecordOrigin)> {
+        self.consumer.buffer.with_offsets(partition, |offsets| {
+            let (stored, metadata) = offsets.stored_offset()?;
+            if is_automatic && offsets.committed() == Some(stored.offset) {
+                return None;
+            }
+            let offset =
+                OffsetAndMetadata { metadata: metadata.to_owned(), ..OffsetAndMetadata::of_position(stored) };
+            Some((offset, offsets.origin()))
+        })?
+    }
+
+    /// Whether an offset is neither from an earlier assignment nor from a deleted topic.
+    pub fn is_current(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
+        let is_current =
+            |offsets: &mut PartitionOffsets| offsets.owns(origin) && offsets.is_of_topic(origin.topic_id);
+        self.consumer.buffer.with_offsets(partition, is_current).unwrap_or(!origin.is_known())
+    }
+
+    /// Whether the member has lost its partitions, and the callback for that has not returned yet.
+    pub fn has_lost_partitions(&self) -> bool {
+        matches!(self.channel.lock().events.front(), Some(RebalanceEvent::Lost(_)))
     }
 }
 
@@ -492,12 +553,13 @@ impl GroupHandle {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         let may_commit = state.events.is_empty() && (!is_subscribed || state.member.has_generation());
-        may_commit && !(self.unsaved_starts().is_empty() && self.offsets_to_renew().is_empty())
+        may_commit && !(self.unsaved_starts().is_empty() && self.offsets_to_renew(&state).is_empty())
     }
 
     /// Leaves out the starts in topics that were created again, because their commit would fail.
     fn unsaved_starts(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
-        let mut starts = self.consumer.buffer.unsaved_starts();
+        let depends_on_time = self.config.consumer.reset_depends_on_time();
+        let mut starts = self.consumer.buffer.positions(|offsets| offsets.unsaved_start(depends_on_time));
         starts.retain(|(partition, _, id)| {
             let current = self.consumer.metadata().view().cluster.topic_id(&partition.topic);
             id.is_zero() || current.is_none_or(|current| current.is_zero() || current == *id)
@@ -506,8 +568,15 @@ impl GroupHandle {
     }
 
     /// Leaves out the offsets of topics that were deleted or created again, because their commit would fail.
-    fn offsets_to_renew(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
-        let mut offsets = self.consumer.buffer.offsets_to_renew();
+    fn offsets_to_renew(&self, state: &ChannelState) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+        if !state.is_renewal_due {
+            return Vec::new();
+        }
+        let mut offsets = self.consumer.buffer.collect(|partition, buffered| {
+            // Only a fetch shows in time that the topic was created again, and older brokers commit by name.
+            let position = buffered.offsets().renewable().filter(|_| buffered.is_fetched())?;
+            Some((partition.clone(), position, buffered.offsets().origin().topic_id))
+        });
         offsets.retain(|(partition, _, id)| {
             let view = self.consumer.metadata().view();
             view.cluster.topic(&partition.topic).is_some_and(|topic| id.is_zero() || topic.id == *id)
@@ -526,21 +595,21 @@ impl GroupHandle {
                 "offsets in a transaction need `enable.auto.commit=false`",
             ));
         }
-        let (state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
+        let (mut state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
         // The positions include the last poll of each reader, and other tasks may still work on those records.
         if state.readers.is_some() {
             return Err(TransactionFailure::permanent(
                 "a transaction cannot take the offsets of partition readers, because other readers may not have handled their records",
             ));
         }
-        let (owned_since, mut positions) = (buffer.last_id(), buffer.uncommitted());
-        let moved: BTreeSet<_> = positions.iter().map(|(partition, ..)| partition.clone()).collect();
+        let (owned_since, mut positions) =
+            (buffer.last_id(), buffer.positions(PartitionOffsets::uncommitted));
         positions.extend(self.unsaved_starts());
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         if !is_subscribed || state.member.has_generation() {
             // Only this transaction tries it, so an offset that the coordinator refuses cannot stop the other partitions.
-            positions.extend(self.offsets_to_renew());
-            buffer.end_renewal();
+            positions.extend(self.offsets_to_renew(&state));
+            state.is_renewal_due = false;
         }
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
         // The coordinator would accept offsets without a generation from any consumer.
@@ -562,17 +631,9 @@ impl GroupHandle {
         });
         let driver = Arc::clone(self.consumer.client().signal());
         let on_commit = move |offsets: &[ConsumedOffset]| {
-            for consumed in
-                offsets.iter().filter(|consumed| buffer.is_owned_since(&consumed.partition, owned_since))
-            {
-                buffer.set_group_offset(&consumed.partition, Some(consumed.offset));
-                // A partition without records in the transaction may have had a seek meanwhile.
-                if !moved.contains(&consumed.partition) {
-                    continue;
-                }
+            for consumed in offsets {
                 let position = FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
-                buffer.mark_committed(&consumed.partition, position);
-                if buffer.run_deferred_seek(&consumed.partition) {
+                if buffer.confirm_transaction(&consumed.partition, position, consumed.topic_id, owned_since) {
                     driver.notify();
                 }
             }
@@ -591,16 +652,19 @@ impl GroupHandle {
 
     /// Moves all partitions back to their last commit, or to where the consumer has started them. This needs no request.
     ///
-    /// It has no effect in a [`TransactLoop`](super::TransactLoop): the open transaction would commit its results without their offsets.
-    pub fn rewind(&self) {
-        if !self.consumer.buffer.is_transactional() {
-            self.rewind_uncommitted();
+    /// # Errors
+    /// A processor or a [`TransactLoop`](super::TransactLoop) reads. The open transaction would commit its results without their offsets.
+    pub fn rewind(&self) -> Result<()> {
+        if let handling @ (Handling::Transaction | Handling::Processor) = self.consumer.buffer.handling() {
+            return Err(errors::wrong_handling("rewind", handling));
         }
+        self.rewind_uncommitted();
+        Ok(())
     }
 
     pub(super) fn rewind_uncommitted(&self) {
         let buffer = &self.consumer.buffer;
-        for (partition, ..) in buffer.uncommitted() {
+        for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
             buffer.rewind(&partition, false);
             self.driver().notify();
         }

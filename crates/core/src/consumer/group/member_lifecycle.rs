@@ -27,8 +27,6 @@ enum MemberPresence {
     Outside,
     /// A member, or about to become one.
     Member,
-    /// The application has unsubscribed, and releases its partitions.
-    Releasing,
     /// The consumer is closed or fenced, and never joins again.
     Ended,
 }
@@ -80,7 +78,7 @@ impl MemberLifecycle {
     }
 
     pub(super) fn is_member(&self) -> bool {
-        matches!(self.presence, MemberPresence::Member | MemberPresence::Releasing)
+        self.presence == MemberPresence::Member
     }
 
     /// Continues the change of partitions that is in progress, and checks the subscription and max.poll.interval.ms.
@@ -113,13 +111,12 @@ impl MemberLifecycle {
         if !self.owned.advance(turn) || self.channel.has_events() {
             return LifecycleStep::Wait;
         }
-        if self.topics.is_selected() && self.presence == MemberPresence::Member {
+        if !self.channel.lock().subscription.must_leave {
             return LifecycleStep::Proceed;
         }
         if self.owned.get().is_empty() {
             return LifecycleStep::Leave("the application has unsubscribed");
         }
-        self.presence = MemberPresence::Releasing;
         self.owned.revoke(self.owned.get().clone(), turn);
         self.advance(turn)
     }

@@ -128,7 +128,8 @@ impl OffsetFetchManager {
         committed: Option<OffsetAndMetadata>,
         state: &mut ConsumerState,
     ) {
-        state.buffer.set_group_offset(partition, committed.as_ref().map(|committed| committed.offset));
+        let offset = committed.as_ref().map(|committed| committed.offset);
+        state.buffer.with_offsets(partition, |offsets| offsets.commit_fetched(offset));
         match committed {
             Some(committed) => {
                 // If the leader's epoch is newer, the position is validated first (field_32).

@@ -67,11 +67,6 @@ impl SubscribedTopics {
         }
     }
 
-    /// Whether the application subscribes to any topics.
-    pub(super) fn is_selected(&self) -> bool {
-        self.selection.is_some()
-    }
-
     /// Whether there is a subscription whose topics are known.
     pub(super) fn is_resolved(&self) -> bool {
         self.resolved_for.is_some()

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use super::GroupHandle;
-use crate::consumer::FetchedBatches;
+use crate::consumer::{FetchedBatches, Handling, PartitionOffsets};
 use crate::error::Result;
 use crate::producer::{TransactionError, TransactionFailure, TransactionHandle};
 
@@ -25,7 +25,7 @@ pub struct TransactLoop {
 impl TransactLoop {
     /// Connects a consumer without auto-commit to an initialized producer.
     pub fn new(group: GroupHandle, transactions: Arc<TransactionHandle>) -> Self {
-        group.consumer().buffer.set_transactional();
+        group.convert(Handling::Transaction);
         Self { group, transactions }
     }
 
@@ -78,6 +78,11 @@ impl TransactLoop {
             }
         }
         Ok(all)
+    }
+
+    /// Notes that the application has dropped its records. A later seek is not part of their transaction, so an abort does not undo it.
+    pub fn end_batch(&self) {
+        self.group.consumer().buffer.with_all_offsets(PartitionOffsets::batch_ended);
     }
 
     /// Commits the records with the consumer's positions. Returns the cause if the transaction was aborted instead, and a new

@@ -154,13 +154,16 @@ fn consumer_26_leader_hint_is_followed_without_a_refresh() {
 }
 
 #[test]
-fn consumer_27_corrupt_message_names_the_offset() {
+fn consumer_27_corrupt_message_is_reported_and_fetched_again() {
     let mut consumer = Consumer::reading(&[]);
     consumer.refuse(ErrorCode::CORRUPT_MESSAGE);
     consumer.run(secs(1));
     let error = consumer.only_error();
     assert_eq!((error.kind(), error.offset()), (ErrorKind::Corrupt, Some(5)));
     assert_eq!(consumer.handle.position(&partition(0)), Some(5));
+    consumer.append(0, 5);
+    consumer.run(secs(1));
+    assert_eq!(consumer.read[&0], all(0..10));
 }
 
 /// Reads a log with these batches after offset 4, whose last stable offset is 20. Producer 1 has aborted a transaction.

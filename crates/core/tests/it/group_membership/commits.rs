@@ -1,7 +1,7 @@
 //! Commits and their errors.
 
-use milena_core::consumer::StartAt;
 use milena_core::consumer::group::{CommitMode, CommitScope};
+use milena_core::consumer::{RecordOrigin, StartAt};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::{FetchResponse, FetchableTopicResponse, OffsetCommitResponse};
 use milena_protocol::records::EndTransactionMarker;
@@ -107,7 +107,7 @@ fn without_auto_store_only_stored_offsets_are_committed() {
     for expected in [0, 3] {
         world.run(secs(6));
         assert_eq!(world.group().committed[&partition(0)], expected);
-        world.members[0].handle.store(&partition(0), &3.into());
+        world.members[0].handle.store_record(&partition(0), &3.into(), RecordOrigin::default());
     }
 }
 
@@ -268,7 +268,7 @@ fn with_stored_offset(set: &[(&str, &str)]) -> World {
     world.append(500);
     world
         .run_until(secs(20), |world| world.members[0].handle.consumer().position(&partition(0)) == Some(500));
-    world.members[0].handle.store(&partition(0), &300.into());
+    world.members[0].handle.store_record(&partition(0), &300.into(), RecordOrigin::default());
     world
 }
 
@@ -424,5 +424,20 @@ fn consumer_84_only_a_pause_makes_auto_commit_refresh_first() {
         world.run(secs(9));
         assert_eq!(world.peer().count(ApiKey::Metadata) > before, is_paused);
         assert_eq!(world.group().committed[&partition(0)], 5);
+    }
+}
+
+#[test]
+fn consumer_83_seek_does_not_cover_the_poll_in_work() {
+    let mut world = World::of_one(1, &[("max.poll.records", "5")]);
+    world.members[0].polls = false;
+    world.append(20);
+    world.run(secs(1));
+    world.members[0].take_records();
+    world.members[0].handle.consumer().seek(&partition(0), StartAt::Offset(20));
+    for expected in [0, 20] {
+        world.run(secs(6));
+        assert_eq!(world.group().committed[&partition(0)], expected);
+        world.members[0].polls = true;
     }
 }

@@ -31,7 +31,7 @@ fn consumer_02_records_of_a_former_topic_are_not_returned() {
     member.subscribe(&["other"]);
     assert!(member.poll_once().is_none() && member.handle.owned() == [partition(0)]);
     member.subscribe(&["t"]);
-    assert_eq!(member.take_records(), partition(0), "the topic is subscribed again before the rebalance");
+    assert!(member.poll_once().is_none(), "the topic needs a new assignment");
     member.subscribe(&["other"]);
     member.polls = true;
     world.run(secs(1));
@@ -225,4 +225,26 @@ fn consumer_02_former_topic_returns_no_more_records() {
     world.members[0].subscribe(&["other"]);
     let polled = world.members[0].poll_once();
     assert!(polled.is_none(), "{polled:?}");
+}
+
+/// The result must not depend on whether the driver has had a turn between the two calls.
+#[test]
+fn consumer_02_topic_that_returns_starts_at_the_commit() {
+    for protocol in [("group.protocol", "classic"), COOPERATIVE, ASSIGNED] {
+        for between in [None, Some(TopicSelection::Names(["other".into()].into()))] {
+            for pause in [ms(0), ms(50), secs(10)] {
+                let mut world = World::of_one(1, &[protocol, ("enable.auto.commit", "false")]);
+                world.append(3);
+                world.run(secs(1));
+                let pending = world.members[0].commit(0, 2);
+                assert!(outcome(&mut world, pending).is_ok());
+                world.members[0].handle.select(between.clone());
+                world.run(pause);
+                world.members[0].subscribe(&["t"]);
+                world.run(secs(10));
+                let read = &world.members[0].read[&partition(0)];
+                assert_eq!(read, &[0, 1, 2, 2], "{protocol:?}, {between:?}, {pause:?}");
+            }
+        }
+    }
 }

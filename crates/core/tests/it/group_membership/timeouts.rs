@@ -108,10 +108,10 @@ fn consumer_98_freeze_takes_back_the_records_of_a_stream() {
     world.run(secs(1));
     let member = &mut world.members[0];
     member.handle.consumer().set_streaming(true);
-    member.take_records();
-    assert!(member.handle.consumer().advance_stream(1));
+    let Some(GroupEvent::Fetched(Ok(polled))) = member.poll_once() else { panic!("no records") };
+    assert!(polled.origin.advance_stream(1));
     member.harness.turn_at(member.harness.now + secs(43));
-    assert!(!member.handle.consumer().advance_stream(2));
+    assert!(!polled.origin.advance_stream(2));
     world.run(ms(100));
     assert!(matches!(world.members[0].poll_once(), Some(GroupEvent::Fetched(Ok(rest))) if rest.from == 1));
 }

@@ -12,7 +12,6 @@ use milena_core::producer::{ConsumedOffset, TransactionOffsets};
 
 use super::{BaseConsumer, ConsumerContext, DefaultConsumerContext};
 use crate::client::Client;
-use crate::consumer::commits::stored_offsets;
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use crate::groups::GroupList;
 use crate::message::BorrowedMessage;
@@ -125,7 +124,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
         let (core, removed) = (&self.base_consumer().core, BTreeSet::from_iter(partitions.partitions()));
-        if !removed.iter().all(|name| core.queues.lock().partitions.contains_key(name)) {
+        if !removed.iter().all(|name| core.assignment.lock().partitions.contains_key(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::InvalidArgument.c_name()));
         }
         core.change_assignment(|name| removed.contains(name), &TopicPartitionList::new())
@@ -144,7 +143,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         }
         offset.to_raw().ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
         let is_assigned =
-            self.base_consumer().core.queues.lock().seek(&TopicPartition::new(topic, partition), offset);
+            self.base_consumer().core.assignment.lock().seek(&TopicPartition::new(topic, partition), offset);
         if is_assigned {
             Ok(())
         } else {
@@ -161,9 +160,10 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
         }
-        let mut queues = self.base_consumer().core.queues.lock();
+        let assignment = self.base_consumer().core.assignment.lock();
         offsets.update(|name, value| {
-            value.error = (!queues.seek(name, value.offset)).then_some(RDKafkaErrorCode::UnknownPartition);
+            value.error =
+                (!assignment.seek(name, value.offset)).then_some(RDKafkaErrorCode::UnknownPartition);
         });
         Ok(offsets)
     }
@@ -172,17 +172,18 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     fn commit(&self, offsets: &TopicPartitionList, mode: CommitMode) -> KafkaResult<()> {
         let offsets =
             offsets.to_commit().into_iter().map(|(name, offset)| (name, (offset, RecordOrigin::default())));
-        self.base_consumer().commit_with(mode, |_| offsets.collect())
+        self.base_consumer().commit_with(mode, |_| Ok(offsets.collect()))
     }
 
     /// Commits the stored offsets. It is no error if there are none.
     fn commit_consumer_state(&self, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer().commit_with(mode, stored_offsets)
+        let consumer = self.base_consumer();
+        consumer.commit_with(mode, |assignment| consumer.core.stored_offsets(assignment))
     }
 
     /// Commits the offset after this record.
     fn commit_message(&self, message: &BorrowedMessage<'_>, mode: CommitMode) -> KafkaResult<()> {
-        self.base_consumer().commit_with(mode, |_| [message.next_offset()].into())
+        self.base_consumer().commit_with(mode, |_| Ok([message.next_offset()].into()))
     }
 
     /// Stores `offset + 1` for the next commit.
@@ -191,13 +192,13 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             .checked_add(1)
             .filter(|next| *next >= 0)
             .ok_or(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument))?;
-        self.base_consumer().core.store(&TopicPartition::new(topic, partition), next.into(), None)
+        self.base_consumer().core.store(&TopicPartition::new(topic, partition), &next.into(), None)
     }
 
     /// Stores the offset after this record for the next commit.
     fn store_offset_from_message(&self, message: &BorrowedMessage<'_>) -> KafkaResult<()> {
         let (name, (offset, origin)) = message.next_offset();
-        self.base_consumer().core.store(&name, offset, Some(origin))
+        self.base_consumer().core.store(&name, &offset, Some(origin))
     }
 
     /// Stores these offsets as they are for the next commit.
@@ -299,12 +300,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Returns the offset after the last record that the program has read, for each assigned partition.
     fn position(&self) -> KafkaResult<TopicPartitionList> {
         let list = self.assignment()?;
-        let queues = self.base_consumer().core.queues.lock();
-        list.update(|name, value| {
-            value.offset = Offset::or_invalid(
-                queues.partitions.get(name).and_then(|partition| partition.offsets.position),
-            );
-        });
+        let core = self.base_consumer().core.group().consumer();
+        list.update(|name, value| value.offset = Offset::or_invalid(core.status(name).delivered));
         Ok(list)
     }
 
@@ -335,7 +332,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         }
         partitions
             .partitions()
-            .for_each(|name| self.base_consumer().core.queues.lock().set_paused(name, true));
+            .for_each(|name| self.base_consumer().core.assignment.lock().set_paused(name, true));
         Ok(())
     }
 
@@ -346,7 +343,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         }
         partitions
             .partitions()
-            .for_each(|name| self.base_consumer().core.queues.lock().set_paused(name, false));
+            .for_each(|name| self.base_consumer().core.assignment.lock().set_paused(name, false));
         Ok(())
     }
 

@@ -1,0 +1,146 @@
+//! [`Assignment`]: the partitions that the program has assigned, paused and split off.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker};
+
+use milena::TopicPartition;
+use milena_core::consumer::group::RecordOffsets;
+use milena_core::consumer::{ConsumerHandle, FetchOutcome};
+
+use super::queues::{FetchDecoder, FetchQueue, ReadStop, ReadTotals, UnreadLimit};
+use crate::config::NativeClientConfig;
+use crate::topic_partition_list::NO_OFFSET;
+use crate::{Offset, Statistics};
+
+/// With librdkafka, the program applies each rebalance itself. So its assignment lags behind that of Milena's consumer, or is only a part
+/// of it. The lock around this makes a change atomic for polls and commits. It comes after that of a queue's decoder.
+pub(super) struct Assignment {
+    core: ConsumerHandle,
+    /// The partitions with their start offsets.
+    pub(super) partitions: BTreeMap<TopicPartition, (Offset, Arc<ReadTotals>)>,
+    /// The last offsets of the asynchronous commits that wait for earlier ones to end.
+    pub(super) deferred_commits: RecordOffsets,
+    /// The partitions that the program has paused. Like in librdkafka, a pause outlives assignments.
+    paused: BTreeSet<TopicPartition>,
+    /// The partition queues with the number of their handles. They outlive assignments.
+    split: BTreeMap<TopicPartition, (Arc<FetchQueue>, usize)>,
+    limit: UnreadLimit,
+}
+
+impl Assignment {
+    pub(super) fn new(core: &ConsumerHandle, config: &NativeClientConfig) -> Self {
+        let limit = UnreadLimit::new(config);
+        core.limit_unread(limit.bytes());
+        core.set_streaming(true);
+        if config.flag("enable.partition.eof") {
+            core.report_ends();
+        }
+        Self {
+            core: core.clone(),
+            partitions: BTreeMap::new(),
+            deferred_commits: RecordOffsets::new(),
+            paused: BTreeSet::new(),
+            split: BTreeMap::new(),
+            limit,
+        }
+    }
+
+    /// Takes the next fetch or error of a queue from Milena's consumer. If there is none, its arrival will notify the queue.
+    pub(super) fn next_fetch(&mut self, queue: &FetchQueue) -> Option<Result<FetchDecoder, ReadStop>> {
+        // Milena's consumer already has the waker of a partition queue.
+        let waker = if queue.partition.is_some() {
+            Waker::noop().clone()
+        } else {
+            Arc::clone(&queue.notifier).into()
+        };
+        let polled = self.core.poll_outcome(queue.partition.as_ref(), &mut Context::from_waker(&waker));
+        let Poll::Ready(outcome) = polled else { return None };
+        Some(match outcome? {
+            FetchOutcome::Batches(fetched) => {
+                self.limit.note_fetch(&fetched);
+                self.core.limit_unread(self.limit.bytes());
+                let totals = self.partitions.get(&fetched.partition).map(|(_, totals)| Arc::clone(totals));
+                Ok(FetchDecoder::new(fetched, totals.unwrap_or_default()))
+            }
+            FetchOutcome::EndReached(name, _) => Err(ReadStop::End(name.partition)),
+            FetchOutcome::Failed(_, error) => Err(ReadStop::Failed(error)),
+        })
+    }
+
+    pub(super) fn set_paused(&mut self, name: &TopicPartition, is_paused: bool) {
+        let is_changed = if is_paused { self.paused.insert(name.clone()) } else { self.paused.remove(name) };
+        if is_changed && self.partitions.contains_key(name) {
+            self.apply_pause(name);
+        }
+    }
+
+    fn apply_pause(&self, name: &TopicPartition) -> bool {
+        if self.paused.contains(name) { self.core.pause(name) } else { self.core.resume(name) }
+    }
+
+    /// Starts fetching a new partition, unless it is paused. Returns false if Milena's consumer does not have it.
+    pub(super) fn start(&self, name: &TopicPartition, offset: Offset) -> bool {
+        self.core.reassign(name, offset.to_start()) && self.apply_pause(name)
+    }
+
+    /// Returns false if the partition is not in the program's assignment.
+    pub(super) fn seek(&self, name: &TopicPartition, offset: Offset) -> bool {
+        let is_assigned = self.partitions.contains_key(name);
+        if is_assigned {
+            // The group may have taken the partition already. The program learns that only in its next poll (rdkafka_67).
+            self.core.seek(name, offset.to_start());
+        }
+        is_assigned
+    }
+
+    pub(super) fn wake_partition_queues(&self) {
+        self.split.values().for_each(|(queue, _)| queue.notifier.wake_waiters());
+    }
+
+    /// Adds a handle of a partition queue.
+    pub(super) fn split(&mut self, name: &TopicPartition) -> Arc<FetchQueue> {
+        let (queue, handles) = self.split.entry(name.clone()).or_insert_with(|| {
+            let queue = FetchQueue::new(Some(name.clone()), Arc::default());
+            self.core.set_queue(name, Some(Arc::clone(&queue.notifier).into()));
+            (Arc::new(queue), 0)
+        });
+        *handles += 1;
+        Arc::clone(queue)
+    }
+
+    /// Removes a handle of a partition queue. After the last one, the main queue gets the records.
+    pub(super) fn join(&mut self, name: &TopicPartition) {
+        match self.split.get_mut(name) {
+            Some((_, handles @ 2..)) => *handles -= 1,
+            _ => {
+                self.split.remove(name);
+                self.core.set_queue(name, None);
+            }
+        }
+    }
+
+    pub(super) fn describe(&self, statistics: &mut Statistics) {
+        for (name, (_, totals)) in &self.partitions {
+            let Some(out) = statistics.partition_mut(name) else { continue };
+            let status = self.core.status(name);
+            [out.app_offset, out.stored_offset, out.committed_offset, out.eof_offset] =
+                [status.delivered, status.handled, status.committed, status.reported_end]
+                    .map(|offset| offset.unwrap_or(NO_OFFSET));
+            out.desired = true;
+            out.fetch_state =
+                if status.position_in_log.is_some() { "active" } else { "offset-wait" }.to_owned();
+            (out.fetchq_cnt, out.fetchq_size) = (status.unread_offsets, status.unread_bytes as u64);
+            [out.rxmsgs, out.rxbytes] =
+                [&totals.records, &totals.bytes].map(|total| total.load(Ordering::Relaxed));
+            out.msgs = out.rxmsgs;
+            if let Some([low, position, high]) = status.position_in_log {
+                [out.lo_offset, out.hi_offset, out.ls_offset] = [low, high, high];
+                out.next_offset = position.saturating_add(status.unread_offsets);
+                [out.consumer_lag, out.consumer_lag_stored] = [status.committed, status.handled]
+                    .map(|offset| (high - offset.unwrap_or(position)).max(0));
+            }
+        }
+    }
+}
