@@ -456,13 +456,16 @@ impl Reservation {
         self.shrink_to(self.pool.charge_for(bytes));
     }
 
+    /// Moves the bytes above `bytes` to a reservation of their own, which the caller can drop after it has released its locks.
+    pub(crate) fn split_off(&mut self, bytes: usize) -> Self {
+        let surplus = self.bytes.saturating_sub(bytes);
+        self.bytes -= surplus;
+        Self { pool: Arc::clone(&self.pool), bytes: surplus, account: self.account }
+    }
+
     /// Returns the bytes above `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
-        let surplus = self.bytes.saturating_sub(bytes);
-        if surplus > 0 {
-            self.bytes -= surplus;
-            self.pool.give_back(surplus, self.account, None);
-        }
+        drop(self.split_off(bytes));
     }
 
     /// Returns a buffer to the pool for another batch. The memory stays reserved.

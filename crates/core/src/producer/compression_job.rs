@@ -6,10 +6,9 @@ use milena_protocol::records::{BatchBuilder, CompressedBatch, Compression, Recor
 
 use super::buffer_pool::{QueueId, Reservation};
 use super::completion::Completer;
-use super::open_batch::OpenBatch;
+use super::open_batch::{AppendTimes, OpenBatch};
 use crate::cluster::NodeId;
 use crate::engine::Job;
-use crate::time::Instant;
 
 /// Batches that a thread compresses one after the other. They return together, because each return wakes the driver.
 #[derive(Debug)]
@@ -46,7 +45,7 @@ impl Job for CompressionJob {
 pub(crate) struct BatchCompression {
     pub(crate) queue: QueueId,
     completer: Completer,
-    created_at: Instant,
+    appended_at: AppendTimes,
     memory: Reservation,
     codec: Compression,
     level: Option<i32>,
@@ -63,8 +62,8 @@ enum Stage {
 
 impl BatchCompression {
     pub(crate) fn new(queue: QueueId, batch: OpenBatch, codec: Compression, level: Option<i32>) -> Self {
-        let OpenBatch { builder, memory, completer, created_at, .. } = batch;
-        Self { queue, completer, created_at, memory, codec, level, stage: Stage::Waiting(builder) }
+        let OpenBatch { builder, memory, completer, appended_at, .. } = batch;
+        Self { queue, completer, appended_at, memory, codec, level, stage: Stage::Waiting(builder) }
     }
 
     fn size(&self) -> usize {
@@ -98,9 +97,9 @@ impl BatchCompression {
     /// The compressed batch or its error, with the reserved memory.
     pub(crate) fn finish(
         mut self,
-    ) -> (Completer, Instant, Result<(CompressedBatch, Reservation), RecordsError>) {
+    ) -> (Completer, AppendTimes, Result<(CompressedBatch, Reservation), RecordsError>) {
         self.run();
-        let Self { completer, created_at, mut memory, stage, .. } = self;
+        let Self { completer, appended_at, mut memory, stage, .. } = self;
         let result = match stage {
             Stage::Done(result) => result.map(|batch| {
                 memory.shrink_to(batch.len());
@@ -110,7 +109,7 @@ impl BatchCompression {
                 Err(RecordsError::Malformed { what: "a compression that did not end" })
             }
         };
-        (completer, created_at, result)
+        (completer, appended_at, result)
     }
 }
 
@@ -121,6 +120,7 @@ mod tests {
     use super::*;
     use crate::producer::buffer_pool::BufferPool;
     use crate::producer::completion::IncompleteBatches;
+    use crate::time::Instant;
 
     #[test]
     fn compressed_batch_uses_no_more_than_its_reserved_memory() {

@@ -11,13 +11,34 @@ use super::size_limits::BatchLimit;
 use crate::invariant::bug;
 use crate::time::Instant;
 
+/// What a closed batch is charged beyond its bytes, for the structures that track it. Without it, an outage could fill buffer.memory with
+/// tiny batches that really need several times as much.
+const BOOKKEEPING_BYTES: usize = 256;
+
+/// When the records of a batch were appended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AppendTimes {
+    /// linger.ms counts from here.
+    pub(crate) first: Instant,
+    /// delivery.timeout.ms counts from here, so that no record fails before its own timeout. See [`OpenBatch::note_appends`].
+    pub(crate) last: Instant,
+}
+
+impl AppendTimes {
+    pub(crate) fn at(now: Instant) -> Self {
+        Self { first: now, last: now }
+    }
+}
+
 /// A batch that was not sent yet. It may still accept records.
 #[derive(Debug)]
 pub(crate) struct OpenBatch {
     pub(crate) builder: BatchBuilder,
     pub(crate) memory: Reservation,
     pub(crate) completer: Completer,
-    pub(crate) created_at: Instant,
+    pub(crate) appended_at: AppendTimes,
+    /// The number of records that `appended_at` covers.
+    timed_records: u32,
 }
 
 impl OpenBatch {
@@ -25,7 +46,24 @@ impl OpenBatch {
     pub(crate) fn new(memory: Reservation, pool: &BufferPool, completer: Completer, now: Instant) -> Self {
         let mut builder = BatchBuilder::new(pool.buffer(memory.bytes()));
         builder.reserve_to(memory.bytes());
-        Self { builder, memory, completer, created_at: now }
+        Self { builder, memory, completer, appended_at: AppendTimes::at(now), timed_records: 1 }
+    }
+
+    /// Takes `now` as the time of the records that were appended since the last call.
+    ///
+    /// An append to an open batch reads no clock, because that would cost about as much as the append itself. Instead, the Sender calls
+    /// this regularly, and so does the code that closes or takes the batch. A record can thus seem a little younger than it is.
+    pub(super) fn note_appends(&mut self, now: Instant) {
+        if self.builder.record_count() > self.timed_records {
+            self.timed_records = self.builder.record_count();
+            self.appended_at.last = self.appended_at.last.max(now);
+        }
+    }
+
+    /// Shrinks the buffer of a batch that is closed before it is full, and returns the memory that it no longer needs.
+    pub(super) fn shrink_to_fit(&mut self) -> Reservation {
+        self.builder.shrink_to(self.builder.len());
+        self.memory.split_off(self.builder.len() + BOOKKEEPING_BYTES)
     }
 
     /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves the same amount of memory.
@@ -64,7 +102,8 @@ impl OpenBatch {
             pieces.push(Piece { first, base: 0, completion: Arc::clone(completer.completion()) });
             first += builder.record_count();
             let memory = pool.force(builder.len(), self.memory.account());
-            batches.push(Self { builder, memory, completer, created_at: self.created_at });
+            let timed_records = builder.record_count();
+            batches.push(Self { builder, memory, completer, appended_at: self.appended_at, timed_records });
         }
         self.completer.complete(Outcome::Split(pieces));
         self.memory.recycle(self.builder.into_buffer());

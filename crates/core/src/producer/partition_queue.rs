@@ -68,13 +68,15 @@ pub(crate) struct QueueState {
     /// Whether the queue is in the Sender's set of active queues, or in the list that the Sender will take
     /// next.
     listed: bool,
-    /// Whether the open batch is young enough to grow beyond batch.size.
-    can_grow: bool,
     /// Whether the queue's topic was freed. A caller with old metadata must look for the new queue.
     pub(crate) is_freed: bool,
 }
 
 impl QueueState {
+    fn oldest_batch(&self) -> Option<&OpenBatch> {
+        self.full.front().or(self.open.as_ref())
+    }
+
     /// Returns the size of the buffer that the next batch should start with: twice the last closed batch that is still queued.
     ///
     /// A batch is also closed when it cannot get a larger buffer. Suppose that buffer.memory is full, and that the next batch would accept
@@ -118,7 +120,6 @@ impl PartitionQueue {
             max_batch,
             lowered_until: Instant::ORIGIN,
             listed: false,
-            can_grow: true,
             is_freed: false,
         };
         let hints = Hints {
@@ -144,22 +145,32 @@ impl PartitionQueue {
         self.state.lock()
     }
 
+    /// Locks the queue, and brings the append times of its open batch up to date.
+    fn lock_at(&self, now: Instant) -> MutexGuard<'_, QueueState> {
+        let mut state = self.state.lock();
+        if let Some(open) = &mut state.open {
+            open.note_appends(now);
+        }
+        state
+    }
+
     /// Adds a new batch at the end. Returns whether the caller must add the queue to the Sender's list.
     pub(crate) fn open(&self, state: &mut QueueState, batch: OpenBatch) -> bool {
         if state.open.is_none() && state.full.is_empty() {
-            self.hints.oldest.store(batch.created_at.as_nanos(), Ordering::Relaxed);
+            self.hints.oldest.store(batch.appended_at.first.as_nanos(), Ordering::Relaxed);
         }
-        if state.max_batch < self.max_batch && batch.created_at >= state.lowered_until {
+        if state.max_batch < self.max_batch && batch.appended_at.first >= state.lowered_until {
             state.max_batch = self.max_batch;
         }
-        self.close_open(state);
-        (state.open, state.can_grow) = (Some(batch), true);
+        self.close_open(state, batch.appended_at.first);
+        state.open = Some(batch);
         !std::mem::replace(&mut state.listed, true)
     }
 
     /// Closes the open batch, so that it accepts no more records.
-    pub(crate) fn close_open(&self, state: &mut QueueState) {
-        if let Some(batch) = state.open.take() {
+    pub(crate) fn close_open(&self, state: &mut QueueState, now: Instant) {
+        if let Some(mut batch) = state.open.take() {
+            batch.note_appends(now);
             state.full.push_back(batch);
             self.hints.full.store(true, Ordering::Relaxed);
         }
@@ -176,7 +187,7 @@ impl PartitionQueue {
         timestamp: i64,
         needed: usize,
     ) -> Option<Appended> {
-        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
+        let max_batch = state.max_batch;
         let batch = state.open.as_mut()?;
         let before = batch.builder.len();
         // The first record of a batch always fits, because the batch was created for its size.
@@ -262,10 +273,11 @@ impl PartitionQueue {
         room: Room,
         limit: BatchLimit,
         pool: &Arc<BufferPool>,
+        now: Instant,
     ) -> Option<OpenBatch> {
-        let mut state = self.state.lock();
+        let mut state = self.lock_at(now);
         let limit = limit.at_most(state.max_batch);
-        let first = &state.full.front().or(state.open.as_ref())?.builder;
+        let first = &state.oldest_batch()?.builder;
         if first.len() > limit.bytes && first.record_count() > 1 {
             let whole = state.full.pop_front().or_else(|| state.open.take())?;
             for piece in MutexGuard::unlocked(&mut state, || whole.cut(limit, pool)).into_iter().rev() {
@@ -273,14 +285,14 @@ impl PartitionQueue {
             }
             self.update_hints(&state);
         }
-        let first = state.full.front().or(state.open.as_ref());
+        let first = state.oldest_batch();
         if first.is_none_or(|first| !room.fits(first.builder.len(), first.builder.record_count())) {
             return None;
         }
         self.take_from(state)
     }
 
-    /// Takes the oldest batch.
+    /// Takes the oldest batch in order to fail it.
     pub(crate) fn take(&self) -> Option<OpenBatch> {
         self.take_from(self.state.lock())
     }
@@ -300,20 +312,23 @@ impl PartitionQueue {
 
     /// Updates the values that the driver reads without the lock.
     fn update_hints(&self, state: &QueueState) {
-        let next = state.full.front().or(state.open.as_ref());
-        let oldest = next.map_or(u64::MAX, |next| next.created_at.as_nanos());
+        let next = state.oldest_batch();
+        let oldest = next.map_or(u64::MAX, |next| next.appended_at.first.as_nanos());
         let full =
             self.is_oldest_closed(state) || next.is_some_and(|next| next.builder.len() >= self.batch_size);
         self.hints.oldest.store(oldest, Ordering::Relaxed);
         self.hints.full.store(full, Ordering::Relaxed);
     }
 
-    /// Takes the oldest batch if it was created at `before` or earlier.
-    pub(crate) fn take_older(&self, before: Instant) -> Option<OpenBatch> {
+    /// Takes the oldest batch if all its records have waited for `timeout`. Otherwise returns when to ask again.
+    pub(crate) fn take_expired(&self, timeout: Duration, now: Instant) -> Result<OpenBatch, Instant> {
         // Under the lock, because a purge may take the oldest batch at any time.
-        let state = self.state.lock();
-        let is_older = state.full.front().or(state.open.as_ref())?.created_at <= before;
-        if is_older { self.take_from(state) } else { None }
+        let state = self.lock_at(now);
+        let expires_at = state.oldest_batch().map_or(now, |batch| batch.appended_at.last) + timeout;
+        if now < expires_at {
+            return Err(expires_at);
+        }
+        self.take_from(state).ok_or(expires_at)
     }
 
     /// Frees the queue's memory if it is empty, and notes that it leaves the Sender's set. The next batch
@@ -337,13 +352,17 @@ impl PartitionQueue {
         was_higher
     }
 
-    /// Limits the open batch to batch.size if it is older than `age`. All its records expire with the first one (accumulator_65).
-    pub(crate) fn stop_growth(&self, age: Duration, now: Instant) {
-        let state = &mut *self.state.lock();
-        let Some(batch) = state.open.as_mut().filter(|batch| now >= batch.created_at + age) else { return };
-        if std::mem::replace(&mut state.can_grow, false) && batch.memory.bytes() > 2 * self.batch_size {
+    /// Closes the open batch if it has accepted records for `fill_time`, because all its records expire together (accumulator_65).
+    pub(crate) fn close_old_batch(&self, fill_time: Duration, now: Instant) {
+        let mut state = self.state.lock();
+        let Some(batch) = &mut state.open else { return };
+        if now >= batch.appended_at.first + fill_time {
+            let unused_memory = batch.shrink_to_fit();
             state.last_batch = batch.builder.len();
-            batch.give_back_unused();
+            self.close_open(&mut state, now);
+            // Returning the memory wakes the callers that wait for it.
+            drop(state);
+            drop(unused_memory);
         }
     }
 

@@ -13,7 +13,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::batch_state::{Action, BatchEvent, BatchState, decide};
 use super::buffer_pool::{BufferPool, QueueId, Reservation};
 use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece};
-use super::open_batch::OpenBatch;
+use super::open_batch::{AppendTimes, OpenBatch};
 use super::policy::Policy;
 use crate::invariant::bug;
 use crate::time::Instant;
@@ -50,7 +50,7 @@ pub(crate) struct ProducerBatch {
     body: Body,
     /// The queue whose memory the batch uses.
     account: QueueId,
-    pub(crate) created_at: Instant,
+    pub(crate) appended_at: AppendTimes,
     pub(crate) records: u32,
     /// The number of records that were taken from the partition before this batch. Retried batches are sorted
     /// by it.
@@ -114,15 +114,15 @@ enum Body {
 
 impl ProducerBatch {
     pub(crate) fn new(batch: OpenBatch, order: u64) -> Self {
-        let OpenBatch { builder, memory, completer, created_at, .. } = batch;
-        Self::unsealed(completer, builder.uncompressed(), memory, created_at, order)
+        let OpenBatch { builder, memory, completer, appended_at, .. } = batch;
+        Self::unsealed(completer, builder.uncompressed(), memory, appended_at, order)
     }
 
     pub(crate) fn unsealed(
         completer: Completer,
         batch: CompressedBatch,
         memory: Reservation,
-        created_at: Instant,
+        appended_at: AppendTimes,
         order: u64,
     ) -> Self {
         Self {
@@ -130,7 +130,7 @@ impl ProducerBatch {
             records: batch.record_count(),
             account: memory.account(),
             body: Body::Unsealed { batch, memory },
-            created_at,
+            appended_at,
             order,
             sequence: None,
             attempts: 0,
@@ -230,7 +230,7 @@ impl ProducerBatch {
                     attempted_epoch: self.attempted_epoch,
                     attempted_topic: self.attempted_topic,
                     state: self.state,
-                    ..Self::unsealed(completer, piece, memory, self.created_at, order)
+                    ..Self::unsealed(completer, piece, memory, self.appended_at, order)
                 };
                 first += batch.records;
                 batch
@@ -284,7 +284,7 @@ impl ProducerBatch {
         let records = (0..).zip(invalid).map(|(index, (_, message))| (index, message.clone())).collect();
         failed.complete(Outcome::Refused { code, records });
         let memory = pool.force(body.len(), self.account);
-        Ok(Self { state: self.state, ..Self::unsealed(valid, body, memory, self.created_at, self.order) })
+        Ok(Self { state: self.state, ..Self::unsealed(valid, body, memory, self.appended_at, self.order) })
     }
 
     fn decode(&self) -> Result<RecordBatch, RecordsError> {

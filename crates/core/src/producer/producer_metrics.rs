@@ -19,7 +19,7 @@ pub(super) fn record_request<'a>(batches: impl Iterator<Item = &'a ProducerBatch
             (original.batch > 0).then(|| (SensorId::CompressionRate, size / original.batch as f64)),
         ];
         sensors.record_for_topic(batch.completion().topic(), values.into_iter().flatten());
-        let queued = sensors.now() - batch.created_at;
+        let queued = sensors.now() - batch.appended_at.first;
         sensors
             .client()
             .time(SensorId::QueueTime, queued)
@@ -35,7 +35,7 @@ pub(super) fn traffic_of(batch: &ProducerBatch, now: Instant) -> Traffic<'_> {
         topic: batch.completion().topic(),
         records: batch.records,
         bytes: batch.size(),
-        queued: now - batch.created_at,
+        queued: now - batch.appended_at.first,
         is_retry: batch.attempts > 0,
         identity: batch.sequence.map(|sequence| (sequence.identity.id, sequence.identity.epoch)),
     }

@@ -305,7 +305,7 @@ impl RecordAccumulator {
             Some(appended) => appended,
             None => {
                 let open = state.open.is_some();
-                queue.close_open(&mut state);
+                queue.close_open(&mut state, now);
                 let expected = state.last_batch.min(state.max_batch);
                 if let Some(memory) = &mut memory {
                     memory.expect_batch_of(expected);
@@ -328,10 +328,11 @@ impl RecordAccumulator {
                 appended
             }
         };
-        let Some(batch) = &state.open else {
+        let Some(batch) = &mut state.open else {
             bug!("{queue:?} has accepted a record without an open batch");
             return Err(AppendError::Closed);
         };
+        batch.note_appends(now);
         let delivery = Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
         let switch = sticky && self.count_sticky(&mut state, appended);
         drop(state);

@@ -107,7 +107,7 @@ impl FailedRecord<'_> {
         let mut permanent =
             history.injected_into(id.producer, Duration::ZERO, at).filter(|error| !error.code.is_retriable());
         match (failure.kind, failure.code) {
-            (ErrorKind::Timeout, None) => self.has_reached_deadline(queued, delivery_timeout),
+            (ErrorKind::Timeout, None) => sent.at + delivery_timeout <= at,
             (ErrorKind::Unreachable, None) => has_no_retries,
             (ErrorKind::UnknownPartition, None) => self.has_lost_its_partition(),
             (ErrorKind::Unsupported, None) => {
@@ -160,37 +160,6 @@ impl FailedRecord<'_> {
         self.failure.code == Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
             && self.failure.maybe_written
             && self.sent.attempts.iter().skip(1).any(is_too_large)
-    }
-
-    /// delivery.timeout.ms counts for a batch, from its first record on. That record has timed out too, after this one was queued.
-    fn has_reached_deadline(&self, queued: Queued, delivery_timeout: Duration) -> bool {
-        // A batch grows only in the first 2 % of delivery.timeout.ms (accumulator_65).
-        let growth_time = delivery_timeout / 50 + LATENESS_MAX;
-        let request = |sent: &Sent| sent.attempts.first().map(|attempt| (attempt.at, attempt.partition));
-        // A batch that has grown is cut into pieces if the link is slow. Its first piece may then get a result in time.
-        let may_be_earlier_piece = |first: &Sent| {
-            request(first)
-                .is_some_and(|(at, partition)| at >= queued.at && Some(partition) == self.failure.partition)
-                && first.queued.is_some_and(|first| queued.at <= first.at + growth_time)
-        };
-        self.history.sent_by(self.id.producer).any(|first| {
-            let may_share_batch = match &first.outcome {
-                // The batch keeps its deadline if it is split, or loses its invalid records.
-                _ if request(first).is_some() && request(first) == request(self.sent) => true,
-                _ if may_be_earlier_piece(first) => true,
-                Some((at, Outcome::Failed(failure))) => {
-                    *at >= queued.at
-                        && (failure.kind, failure.partition) == (ErrorKind::Timeout, self.failure.partition)
-                }
-                Some(_) => false,
-                None => true,
-            };
-            may_share_batch
-                && first
-                    .queued
-                    .is_some_and(|first| first.client == queued.client && first.order <= queued.order)
-                && first.at + delivery_timeout <= self.at + LATENESS_MAX
-        })
     }
 
     /// Whether the topic was created more than once, and at least once without the record's partition. A broker that lags behind can

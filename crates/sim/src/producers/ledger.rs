@@ -55,6 +55,13 @@ impl Ledger {
         self.update_record(record, |sent| sent.outcome = Some((self.sim.now(), outcome)));
     }
 
+    /// The time within which a record has its result: delivery.timeout.ms, counted from the last record of its batch (accumulator_65).
+    pub(super) fn longest_delivery(&self) -> Duration {
+        let config = &self.plan.config;
+        let fill_time = config.delivery_timeout / 50 + config.linger.max(config.client.request_timeout);
+        config.delivery_timeout + fill_time
+    }
+
     /// Notes the end of a call that began at `from`, if it is late.
     pub(super) fn note_end(&self, call: &'static str, from: Duration, timeout: Duration) {
         let (deadline, ended_at) = (from.saturating_add(timeout), self.sim.now());

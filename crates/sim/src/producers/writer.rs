@@ -204,7 +204,7 @@ impl Writer {
         });
         let from = ledger.sim.now();
         let result = self.producer.flush().await;
-        ledger.note_end("`flush`", from, ledger.plan.config.delivery_timeout);
+        ledger.note_end("`flush`", from, ledger.longest_delivery());
         self.session.compare("flush", &result, deliveries);
     }
 

@@ -29,6 +29,7 @@ use crate::backoff::RetryBackoff;
 use crate::config::ProducerConfig;
 use crate::network::{RequestOwner, RequestToken};
 use crate::producer::completion::{IncompleteBatches, Outcome};
+use crate::producer::open_batch::AppendTimes;
 use crate::producer::partition_queue::PartitionQueue;
 use crate::producer::partition_state::{Blocked, InFlightBatch, PartitionState};
 use crate::producer::policy::{Guarantee, Policy};
@@ -207,7 +208,13 @@ impl Setup {
             }
             let (completer, memory) = (incomplete.open("t".into(), 0), pool.force(builder.len(), QueueId(0)));
             let order = records.trailing_zeros().into();
-            let mut batch = ProducerBatch::unsealed(completer, builder.uncompressed(), memory, NOW, order);
+            let mut batch = ProducerBatch::unsealed(
+                completer,
+                builder.uncompressed(),
+                memory,
+                AppendTimes::at(NOW),
+                order,
+            );
             batch.seal(&pool, false).expect("a valid batch");
             batch
         };

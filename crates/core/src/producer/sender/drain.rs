@@ -216,7 +216,7 @@ impl Sender {
             },
             // Queued batches must be compressed first.
             None if settings.compression != Compression::None => return Ok(None),
-            None => match partition.queue.take_within(room, limit, accumulator.pool()) {
+            None => match partition.queue.take_within(room, limit, accumulator.pool(), turn.now) {
                 Some(open) => {
                     let order = partition.next_order(open.builder.record_count());
                     ProducerBatch::new(open, order)
@@ -458,7 +458,9 @@ impl Sender {
                 continue;
             }
             let limit = limit.before_compression(partition.compression_ratio);
-            let Some(batch) = partition.queue.take_within(Room::UNLIMITED, limit, accumulator.pool()) else {
+            let Some(batch) =
+                partition.queue.take_within(Room::UNLIMITED, limit, accumulator.pool(), turn.now)
+            else {
                 continue;
             };
             partition.compressing = true;
@@ -486,17 +488,17 @@ impl Sender {
 
     fn handle_compressed_batch(&mut self, batch: BatchCompression) {
         let index = batch.queue;
-        let (completer, created_at, result) = batch.finish();
+        let (completer, appended_at, result) = batch.finish();
         let Some(partition) = self.partitions.expected_mut(index) else { return };
         partition.compressing = false;
         match result {
             Ok((batch, memory)) => {
                 // Expiry skips a batch that is being compressed, so its deadline is checked again here.
-                self.next_expiry = self.next_expiry.min(created_at + self.settings.delivery_timeout);
+                self.next_expiry = self.next_expiry.min(appended_at.last + self.settings.delivery_timeout);
                 let ratio = completer.sizes.batch as f64 / batch.len() as f64;
                 partition.compression_ratio = (ratio * RATIO_MARGIN).max(1.0);
                 let order = partition.next_order(batch.record_count());
-                let batch = ProducerBatch::unsealed(completer, batch, memory, created_at, order);
+                let batch = ProducerBatch::unsealed(completer, batch, memory, appended_at, order);
                 partition.waiting.push_back(batch);
             }
             Err(error) => {

@@ -67,14 +67,28 @@ struct Settings {
 }
 
 impl Settings {
-    /// How long a batch grows beyond batch.size. Its last record has that much less time than delivery.timeout.ms.
-    fn growth_time(&self) -> Duration {
+    /// How long a batch accepts records, given the usual time that its leader needs for a request.
+    ///
+    /// The records of a batch fail together, when the last of them has waited for delivery.timeout.ms. So the first one fails late by as
+    /// long as the batch was open. Suppose that the timeout is 10 s, and that 50 small records arrive in each second of an outage of 11 s.
+    /// Java's producer puts hundreds of them into one batch and counts from the first, so the youngest fails after a few milliseconds.
+    /// Here, the Sender looks at the batch every 100 ms and closes it once it is 100 ms old. Each record then gets between 10 and 10.2 s.
+    ///
+    /// This must not make the batches of a healthy partition smaller, so a batch stays open for linger.ms in any case. And a request
+    /// carries only one batch of a partition: if batches were closed faster than the leader takes requests, the queue would grow until
+    /// all records expire. With twice the response time, a backlog of such batches shrinks again.
+    fn fill_time(&self, response_time: Duration) -> Duration {
+        let leader_pace = (response_time * 2).min(self.request_timeout);
+        self.expiry_precision().max(self.linger).max(leader_pace)
+    }
+
+    fn expiry_precision(&self) -> Duration {
         (self.delivery_timeout / 100).max(Duration::from_millis(10)).min(self.delivery_timeout)
     }
 
     /// The longest time between two calls of `Sender::expire` while a partition is active.
     fn check_interval(&self) -> Duration {
-        self.growth_time().min(TOPIC_RENEWAL_INTERVAL)
+        self.expiry_precision().min(TOPIC_RENEWAL_INTERVAL)
     }
 
     fn attempt_context<'a>(
@@ -136,7 +150,7 @@ pub struct Sender {
     load: routes::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
-    /// The earliest time at which a batch can expire or must stop growing, or its topic must be renewed.
+    /// The earliest time at which a batch can expire or must be closed, or its topic must be renewed.
     next_expiry: Instant,
     /// When to free the unused buffers, if nothing is sent before.
     free_spare_at: Instant,
@@ -347,7 +361,7 @@ impl RequestManager<ProducerState> for Sender {
             let PartitionState { queue, waiting, in_flight, .. } = partition;
             assert!(waiting.iter().is_sorted_by(|a, b| a.order < b.order), "{queue:?}: batches out of order");
             let expires_at =
-                waiting.iter().map(|batch| batch.created_at + self.settings.delivery_timeout).min();
+                waiting.iter().map(|batch| batch.appended_at.last + self.settings.delivery_timeout).min();
             assert!(
                 expires_at.is_none_or(|at| self.next_expiry <= at),
                 "{queue:?}: a batch expires unnoticed"
@@ -384,7 +398,7 @@ impl Drop for Sender {
 
 /// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (accumulator_27).
 impl Sender {
-    /// Fails expired batches, stops the growth of old ones, and keeps the topics of the others from expiring. Sets `next_expiry`.
+    /// Fails expired batches, closes old ones, and keeps the topics of the others from expiring. Sets `next_expiry`.
     fn expire(&mut self, turn: &mut ProducerTurn<'_>) {
         let (client, now) = (&*turn.client, turn.now);
         let timeout = self.settings.delivery_timeout;
@@ -397,12 +411,11 @@ impl Sender {
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
                 timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
             };
-            let oldest = expire_partition(partition, error, timeout, now);
-            // An active queue does not report new batches. Assume that one was created now.
-            next = next.min(oldest.unwrap_or(now) + timeout);
+            next = next.min(expire_partition(partition, error, timeout, now));
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
             partition.resolve(self.settings.policy, turn.state);
-            partition.queue.stop_growth(self.settings.growth_time(), now);
+            let response_time = leader.map_or(Duration::ZERO, |leader| client.network.response_time(leader));
+            partition.queue.close_old_batch(self.settings.fill_time(response_time), now);
             // A record that goes into an open batch reads no clock, so its caller cannot renew the topic (metadata_10).
             if partition.has_pending_records()
                 && let Some(topic) = client.metadata.cluster().topic(&partition.queue.topic)
@@ -461,11 +474,11 @@ fn expire_in_flight(
     let mut next = Instant::FAR_FUTURE;
     let PartitionState { queue, in_flight, sequence, last_error, .. } = partition;
     for InFlightBatch { node, batch, .. } in in_flight.iter().filter(|sent| !sent.batch.is_complete()) {
-        if now < batch.created_at + timeout {
-            next = next.min(batch.created_at + timeout);
+        if now < batch.appended_at.last + timeout {
+            next = next.min(batch.appended_at.last + timeout);
             continue;
         }
-        let cause = last_error.since(batch.created_at).or_else(|| network.unavailability(*node, now));
+        let cause = last_error.since(batch.appended_at.first).or_else(|| network.unavailability(*node, now));
         let cause = cause.or_else(|| Some("the broker has not answered".into()));
         sequence.fail(batch, Outcome::Failed(timed_out(queue, timeout, cause)));
     }
@@ -486,7 +499,7 @@ fn wait_reason_of(
     }
 }
 
-/// Fails the partition's expired batches that are not in flight. Returns when the oldest of the others was created.
+/// Fails the partition's expired batches that are not in flight. Returns when the next one expires.
 ///
 /// `error` gets the partition's last error, if that has occurred during the life of the batch.
 fn expire_partition(
@@ -494,26 +507,31 @@ fn expire_partition(
     error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError,
     timeout: Duration,
     now: Instant,
-) -> Option<Instant> {
+) -> Instant {
     let mut place = 0;
     while let Some(batch) = partition.waiting.get(place) {
-        if now < batch.created_at + timeout {
+        if now < batch.appended_at.last + timeout {
             place += 1;
             continue;
         }
-        let cause = partition.last_error.since(batch.created_at);
+        let cause = partition.last_error.since(batch.appended_at.first);
         partition.sequence.fail(batch, Outcome::Failed(error(&partition.queue, cause)));
         partition.waiting.remove(place);
     }
-    if now.as_nanos() >= u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX) {
-        let before = Instant::from_nanos((now - (Instant::ORIGIN + timeout)).as_nanos() as u64);
-        while let Some(batch) = partition.queue.take_older(before) {
-            let cause = partition.last_error.since(batch.created_at);
-            batch.completer.complete(Outcome::Failed(error(&partition.queue, cause)));
+    let queue_expires_at = loop {
+        match partition.queue.take_expired(timeout, now) {
+            Ok(batch) => {
+                let cause = partition.last_error.since(batch.appended_at.first);
+                batch.completer.complete(Outcome::Failed(error(&partition.queue, cause)));
+            }
+            Err(expires_at) => break expires_at,
         }
-    }
-    let waiting = partition.waiting.iter().map(|batch| batch.created_at).min();
-    waiting.into_iter().chain(partition.queue.oldest()).min()
+    };
+    partition
+        .waiting
+        .iter()
+        .map(|batch| batch.appended_at.last + timeout)
+        .fold(queue_expires_at, Instant::min)
 }
 
 fn timed_out(queue: &PartitionQueue, timeout: Duration, cause: Option<Arc<str>>) -> ProduceError {

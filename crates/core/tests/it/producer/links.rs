@@ -446,18 +446,65 @@ fn accumulator_64_batches_do_not_grow_without_idempotence() {
     }
 }
 
+/// Records arrive at random times during an outage that is longer than their timeout. The kind of the outage decides whether their batches
+/// are queued, in flight or waiting for a retry when they expire.
 #[test]
-fn accumulator_65_young_records_do_not_expire_with_old_ones() {
-    let mut test = Test::warm(config(), 1, &[1]);
-    test.harness.peer.broker(1).silent = true;
-    let topic = test.topic();
-    let mut sent = Vec::new();
-    for _ in 0..125 {
-        sent.push(test.send_to(&topic, 0, &"x".repeat(4_000)));
-        test.harness.advance(secs(1));
+fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
+    for seed in 0..24 {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut config = config_with(&[
+            ("request.timeout.ms", "1500"),
+            ("linger.ms", ["0", "5"][rng.random_range(0..2)]),
+            ("enable.idempotence", ["true", "false"][rng.random_range(0..2)]),
+            ("compression.type", ["none", "lz4"][rng.random_range(0..2)]),
+        ]);
+        let timeout = secs(rng.random_range(2..40));
+        config.delivery_timeout = timeout;
+        let mut test = Test::warm(config, 1, &[1]);
+        let topic = test.topic();
+        let fault = match seed % 3 {
+            0 => Fault::Swallow,
+            1 => Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS),
+            _ => Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT),
+        };
+        test.logs.borrow_mut().faults.extend(std::iter::repeat_n(fault, 20_000));
+        let (step, share) = (timeout / 400, rng.random_range(0.02..1.0));
+        let value = "x".repeat([10, 4_000][rng.random_range(0..2)]);
+        let mut pending = Vec::new();
+        for number in 0..1_000 {
+            if number < 550 && rng.random_bool(share) {
+                pending.push((test.harness.now, test.send_to(&topic, 0, &value)));
+            }
+            test.harness.advance(step);
+            pending.retain_mut(|(sent_at, delivery)| {
+                let (age, result) = (test.harness.now - *sent_at, delivery.result());
+                match &result {
+                    Some(result) => assert!(age >= timeout, "seed {seed}: {result:?} after {age:?}"),
+                    None => assert!(age <= timeout + timeout / 50, "seed {seed}: no result after {age:?}"),
+                }
+                result.is_none()
+            });
+        }
+        assert!(pending.is_empty());
     }
-    let failed = sent.iter_mut().filter_map(Delivery::result).count();
-    assert!(failed <= 5 + 6, "5 are too old, and batch.size holds 4 more, but {failed} have failed");
+}
+
+/// 1 % of the timeout is 30 ms, but the leader takes only one batch in 300 ms.
+#[test]
+fn accumulator_65_slow_leader_is_not_flooded_with_small_batches() {
+    let settings = [
+        ("request.timeout.ms", "2000"),
+        ("delivery.timeout.ms", "3000"),
+        ("max.in.flight.requests.per.connection", "1"),
+    ];
+    let mut test = Test::warm(config_with(&settings), 1, &[1]);
+    test.harness.peer.broker(1).delay = ms(300);
+    let mut sent = Vec::new();
+    for _ in 0..2_000 {
+        sent.push(test.send(0, "x"));
+        test.harness.advance(ms(10));
+    }
+    assert_eq!(test.outcomes(sent).iter().filter(|outcome| outcome.is_err()).count(), 0);
 }
 
 #[test]
