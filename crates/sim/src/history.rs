@@ -43,7 +43,9 @@ pub use transactions::{
 };
 
 /// The lowest version of each API with which all features work. All other APIs must work in their versions of Kafka 2.1.
-const NEEDED_VERSIONS: [(ApiKey, i16); 13] = [
+const NEEDED_VERSIONS: [(ApiKey, i16); 14] = [
+    // Topic ids, by which share groups and KIP-848 groups assign their partitions.
+    (ApiKey::Metadata, 10),
     // Static members (KIP-345).
     (ApiKey::JoinGroup, 5),
     (ApiKey::SyncGroup, 3),

@@ -132,6 +132,14 @@ pub(crate) fn topic_refused(topic: &Arc<str>, code: ErrorCode) -> Error {
     Error::from_code(code).in_topic(topic).context(format!("cannot subscribe to topic `{topic}`"))
 }
 
+pub(crate) fn topic_id_missing(topic: &Arc<str>) -> Error {
+    let text = format!(
+        "cannot read topic `{topic}`: this kind of group assigns partitions by topic id, but the broker's Metadata response has none. \
+         Upgrade the broker or its proxy, or use a consumer group with `group.protocol=classic`"
+    );
+    Error::new(ErrorKind::Unsupported, Fault::Peer, text).in_topic(topic)
+}
+
 /// A request to the coordinator failed, and a retry would not help.
 pub(crate) fn join_failed(group: &str, failure: RequestFailure) -> Error {
     let advice = match failure {

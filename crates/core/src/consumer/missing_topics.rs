@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use milena_protocol::ErrorCode;
 
+use super::errors;
+use crate::error::Error;
 use crate::metadata::Metadata;
 use crate::time::Instant;
 
@@ -54,4 +56,21 @@ pub(super) fn refused_topics(metadata: &Metadata) -> impl Iterator<Item = (&Arc<
     let cluster = metadata.cluster();
     let denied = cluster.unauthorized_topics().map(|topic| (topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED));
     denied.chain(cluster.invalid_topics().map(|topic| (topic, ErrorCode::INVALID_TOPIC_EXCEPTION)))
+}
+
+/// Notices brokers whose metadata has no topic ids, for the groups whose coordinators assign partitions by topic id: share groups and those
+/// of KIP-848. A member cannot tell which topic such an assignment means, so it would wait for ever without this error.
+#[derive(Debug, Default)]
+pub(super) struct TopicIdCheck {
+    is_reported: bool,
+}
+
+impl TopicIdCheck {
+    /// Returns an error when a topic first lacks its id. The member stays in its group, and reads the topic as soon as a broker reports the id.
+    pub(super) fn check(&mut self, metadata: &Metadata) -> Option<Error> {
+        let without_id =
+            metadata.cluster().topics().find(|topic| topic.id.is_zero() && !topic.partitions.is_empty());
+        let was_reported = std::mem::replace(&mut self.is_reported, without_id.is_some());
+        if was_reported { None } else { without_id.map(|topic| errors::topic_id_missing(&topic.name)) }
+    }
 }

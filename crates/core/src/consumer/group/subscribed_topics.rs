@@ -9,7 +9,7 @@ use milena_protocol::ErrorCode;
 use super::group_channel::GroupChannel;
 use super::{GroupConfig, GroupProtocol, TopicSelection};
 use crate::consumer::errors;
-use crate::consumer::missing_topics::{MissingTopics, refused_topics};
+use crate::consumer::missing_topics::{MissingTopics, TopicIdCheck, refused_topics};
 use crate::metadata::{Metadata, MetadataTopics, RefreshReason};
 use crate::time::Instant;
 
@@ -32,6 +32,7 @@ pub(super) struct SubscribedTopics {
     reported_missing: BTreeSet<Arc<str>>,
     /// The topics whose refusal the application knows.
     refused: BTreeSet<Arc<str>>,
+    topic_ids: TopicIdCheck,
 }
 
 impl SubscribedTopics {
@@ -47,6 +48,7 @@ impl SubscribedTopics {
             missing: MissingTopics::default(),
             reported_missing: BTreeSet::new(),
             refused: BTreeSet::new(),
+            topic_ids: TopicIdCheck::default(),
         }
     }
 
@@ -148,6 +150,11 @@ impl SubscribedTopics {
             if self.reported_missing.insert(Arc::clone(&topic)) {
                 self.channel.fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
             }
+        }
+        if self.config.protocol == GroupProtocol::Consumer
+            && let Some(error) = self.topic_ids.check(metadata)
+        {
+            self.channel.fail(error);
         }
         reported != self.refused
     }

@@ -16,7 +16,7 @@ use crate::backoff::RetrySchedule;
 use crate::client::{Completion, RequestManager, Target, UnsentRequest};
 use crate::consumer::errors;
 use crate::consumer::group::is_temporary;
-use crate::consumer::missing_topics::{MissingTopics, refused_topics};
+use crate::consumer::missing_topics::{MissingTopics, TopicIdCheck, refused_topics};
 use crate::error::Error;
 use crate::metrics::SensorId;
 use crate::network::{RequestFailure, RequestToken};
@@ -42,6 +42,7 @@ pub(super) struct ShareMembership {
     epoch: Option<i32>,
     topics: Arc<BTreeSet<Arc<str>>>,
     missing_topics: MissingTopics,
+    topic_ids: TopicIdCheck,
     /// The version of the metadata whose topic errors were reported.
     metadata_version: u64,
     heartbeat: Option<RequestToken>,
@@ -58,6 +59,7 @@ impl ShareMembership {
             epoch: None,
             topics: Arc::default(),
             missing_topics: MissingTopics::default(),
+            topic_ids: TopicIdCheck::default(),
             metadata_version: 0,
             heartbeat: None,
             heartbeat_at: Instant::ORIGIN,
@@ -171,6 +173,9 @@ impl ShareMembership {
         let metadata = &turn.client.metadata;
         if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
             return;
+        }
+        if let Some(error) = self.topic_ids.check(metadata) {
+            turn.state.publish(|buffer| buffer.report(error));
         }
         self.topics.iter().for_each(|topic| self.missing_topics.check(topic, metadata));
         let missing =

@@ -359,3 +359,18 @@ fn heartbeats_and_commits_name_the_group_and_the_instance() {
         assert_eq!(names, ("g".to_owned(), Some("i".to_owned())));
     }
 }
+
+#[test]
+fn broker_without_topic_ids_causes_one_error() {
+    let mut world = World::new(1);
+    world.add(&[ASSIGNED]);
+    for broker in 1..=3 {
+        world.peer().broker(broker).max_versions.insert(ApiKey::Metadata as i16, 9);
+    }
+    world.run(secs(30));
+    let [error] = &world.members[0].errors[..] else { panic!("{:?}", world.members[0].errors) };
+    assert!(
+        error.to_string().contains("by topic id, but the broker's Metadata response has none"),
+        "{error}"
+    );
+}

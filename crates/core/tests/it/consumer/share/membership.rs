@@ -73,3 +73,11 @@ fn listener_without_find_coordinator_is_an_error() {
     let error = worker.poll().unwrap_err().to_string();
     assert!(error.contains("the port of a controller"), "{error}");
 }
+
+#[test]
+fn broker_without_topic_ids_causes_an_error() {
+    let mut worker = Worker::new(&[1], &[]);
+    worker.harness.peer.cluster.topic("t").id = milena_protocol::Uuid::ZERO;
+    let error = worker.poll().unwrap_err().to_string();
+    assert!(error.contains("cannot read topic `t`") && error.contains("topic id"), "{error}");
+}
