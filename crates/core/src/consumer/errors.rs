@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::{ApiKey, ErrorCode};
+use milena_protocol::{ApiKey, DecodeError, ErrorCode};
 
 use crate::cluster::{Cluster, TopicPartition};
 use crate::error::{Advice, Error, ErrorKind, Fault};
@@ -150,6 +150,15 @@ pub(crate) fn join_failed(group: &str, failure: RequestFailure) -> Error {
     };
     let text = format!("cannot join group `{group}`: {failure}{advice}");
     Error::from(failure).with_text(text)
+}
+
+/// The coordinator passes subscriptions and assignments on without reading them, so the fault is that of the member that wrote them.
+pub(crate) fn undecodable_member_data(group: &str, member_id: &str, what: &str, cause: DecodeError) -> Error {
+    let text = format!(
+        "cannot join group `{group}`: member `{member_id}` has sent {what} that cannot be decoded: {cause}. Stop that client, or give \
+         it another `group.id`"
+    );
+    Error::from(cause).with_text(text)
 }
 
 /// The error is fatal if another member uses the same group.instance.id. This member must not join again: the two would fence each

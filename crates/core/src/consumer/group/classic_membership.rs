@@ -12,7 +12,7 @@ use milena_protocol::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
-use milena_protocol::{DecodeError, EncodeError, ErrorCode, Uuid};
+use milena_protocol::{EncodeError, ErrorCode, Uuid};
 
 use super::group_channel::GroupChannel;
 use super::group_requests::{Heartbeats, LeaveGroup, is_temporary, reason, to_millis};
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::client::{Completion, RequestManager, Target, UnsentRequest};
 use crate::cluster::{NodeId, TopicPartition};
-use crate::consumer::ConsumerState;
+use crate::consumer::{ConsumerState, errors};
 use crate::error::Error;
 use crate::invariant::bug;
 use crate::metadata::{Metadata, MetadataChange};
@@ -68,6 +68,8 @@ enum ClassicPhase {
 struct UnsyncedGeneration {
     member: GroupMetadata,
     coordinator: NodeId,
+    /// The member that computes the assignment.
+    leader_id: String,
 }
 
 /// Joins the group, keeps the membership alive, and gives the application its partitions.
@@ -225,7 +227,7 @@ impl ClassicMembership {
             return self.lose_generation("the member has missed a generation", turn);
         }
         let member = GroupMetadata { generation: response.generation_id, ..member.clone() };
-        self.unsynced = Some(UnsyncedGeneration { member, coordinator });
+        self.unsynced = Some(UnsyncedGeneration { member, coordinator, leader_id: response.leader.clone() });
         self.heartbeats.restart(turn.now);
         self.lifecycle.session.stop_timeout();
         self.lifecycle.session.note_new_generation();
@@ -238,13 +240,13 @@ impl ClassicMembership {
         else {
             return self.handle_refusal(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, turn);
         };
-        match GroupLeader::new(assignor, response) {
+        match GroupLeader::new(&self.lifecycle.config.group_id, assignor, response) {
             Ok(leader) => {
                 self.leader = Some(leader);
                 self.phase =
                     ClassicPhase::Leading(turn.now + METADATA_TIMEOUT.min(self.rebalance_pause_max()));
             }
-            Err(error) => self.handle_failure(RequestFailure::Malformed(error), turn),
+            Err(error) => self.fail(error, turn),
         }
     }
 
@@ -265,7 +267,7 @@ impl ClassicMembership {
     }
 
     fn send_sync(&mut self, assignments: Vec<SyncGroupRequestAssignment>, turn: &mut ConsumerTurn<'_>) {
-        let Some(UnsyncedGeneration { member, coordinator }) = &self.unsynced else {
+        let Some(UnsyncedGeneration { member, coordinator, .. }) = &self.unsynced else {
             bug!("the member syncs without a generation");
             return self.repeat_join("the member has no generation", turn);
         };
@@ -282,16 +284,25 @@ impl ClassicMembership {
     }
 
     fn handle_sync(&mut self, response: &SyncGroupResponse, turn: &mut ConsumerTurn<'_>) {
+        let Some(unsynced) = &self.unsynced else {
+            bug!("the member has synced without a generation");
+            return self.repeat_join("the member has no generation", turn);
+        };
         match decode_assignment(&response.assignment) {
             Ok(assigned) => {
-                self.lifecycle.retry.reset();
-                if let Some(unsynced) = self.unsynced.take() {
-                    turn.state.group.member = unsynced.member;
-                }
+                turn.state.group.member = unsynced.member.clone();
                 turn.state.group.is_joining = false;
+                self.unsynced = None;
+                self.lifecycle.retry.reset();
                 self.phase = ClassicPhase::Assigned(assigned.into_iter().collect());
             }
-            Err(error) => self.handle_failure(RequestFailure::Malformed(error), turn),
+            Err(cause) => {
+                let group = &self.lifecycle.config.group_id;
+                self.fail(
+                    errors::undecodable_member_data(group, &unsynced.leader_id, "an assignment", cause),
+                    turn,
+                );
+            }
         }
     }
 
@@ -602,9 +613,17 @@ struct GroupLeader {
 
 impl GroupLeader {
     /// Reads the members' subscriptions.
-    fn new(assignor: Assignor, response: JoinGroupResponse) -> Result<Self, DecodeError> {
+    fn new(group: &str, assignor: Assignor, response: JoinGroupResponse) -> Result<Self, Error> {
         let member = |member: JoinGroupResponseMember| {
-            decode_subscription(member.member_id, member.group_instance_id, &member.metadata, assignor)
+            decode_subscription(
+                member.member_id.clone(),
+                member.group_instance_id,
+                &member.metadata,
+                assignor,
+            )
+            .map_err(|cause| {
+                errors::undecodable_member_data(group, &member.member_id, "a subscription", cause)
+            })
         };
         let members = response.members.into_iter().map(member).collect::<Result<Vec<_>, _>>()?;
         let topics = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();

@@ -1,7 +1,7 @@
 //! Rebalances of the classic protocol, and their callbacks.
 
 use milena_core::cluster::TopicPartition;
-use milena_protocol::messages::{HeartbeatRequest, OffsetCommitRequest, SyncGroupRequest};
+use milena_protocol::messages::{HeartbeatRequest, OffsetCommitRequest, SyncGroupRequest, SyncGroupResponse};
 
 use super::*;
 use crate::support::{Reach, Reply};
@@ -417,4 +417,30 @@ fn consumer_97_leading_successor_checks_the_topics_of_other_members() {
     }
     world.run(secs(60));
     assert_eq!(world.sizes(), [2, 2]);
+}
+
+#[test]
+fn undecodable_subscription_is_reported_with_its_member() {
+    let mut world = World::of_one(2, &[]);
+    world.add(&[]);
+    world.run_until(secs(5), |world| world.group().members.len() == 2);
+    let foreign = world.group().members.keys().last().expect("two members").clone();
+    for (_, subscription) in &mut world.group().members.get_mut(&foreign).expect("a member").protocols {
+        subscription.truncate(3);
+    }
+    world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
+    let error = world.members[0].errors[0].to_string();
+    assert!(error.contains(&format!("member `{foreign}` has sent a subscription")), "{error}");
+}
+
+#[test]
+fn undecodable_assignment_is_reported_with_the_leader() {
+    let mut world = World::new(1);
+    world.add(&[]);
+    world.peer().script(ApiKey::SyncGroup, |request, _| {
+        request.respond(&SyncGroupResponse { assignment: vec![0, 1, 2].into(), ..Default::default() })
+    });
+    world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
+    let (error, leader) = (world.members[0].errors[0].to_string(), world.group().leader.clone());
+    assert!(error.contains(&format!("member `{leader}` has sent an assignment")), "{error}");
 }
