@@ -255,7 +255,8 @@ impl Written {
         (*offset <= self.id.offset).then_some(*excuse)
     }
 
-    /// Whether a transaction has committed a higher offset of a deleted topic with this name, after this topic was created.
+    /// Whether a transaction has committed a higher offset of a deleted topic with this name, in a commit that was in progress when
+    /// this topic was created, or began before the client could know of it.
     pub(super) fn is_below_stray_offset(&self, history: &History) -> bool {
         let Some(created) = history.leaders.iter().find(|leader| leader.topic_id == self.topic_id) else {
             return false;
@@ -266,8 +267,9 @@ impl Written {
         let of_deleted = results.filter(|record| deleted.iter().any(|input| Some(input.id) == record.input));
         let stray =
             of_deleted.map(|record| &history.transactions.attempts[record.attempt]).filter(|attempt| {
-                let is_soon_after = |at| (created.at..created.at + STRAY_TIME).contains(&at);
-                attempt.is_committed != Some(false) && attempt.commit_called_at.is_some_and(is_soon_after)
+                attempt.is_committed != Some(false)
+                    && attempt.commit_called_at.is_some_and(|at| at < created.at + STRAY_TIME)
+                    && attempt.ended_at.is_none_or(|at| at >= created.at)
             });
         let mut positions = stray.flat_map(|attempt| &attempt.positions);
         positions.any(|((topic, partition), offset)| {

@@ -17,6 +17,8 @@ pub struct TransactionAttempt {
     pub commit_called_at: Option<Duration>,
     /// The result that the client has reported.
     pub is_committed: Option<bool>,
+    /// When the program got that result.
+    pub ended_at: Option<Duration>,
     /// The positions of its consumer before the commit, by topic and partition.
     pub positions: Vec<((String, i32), i64)>,
 }

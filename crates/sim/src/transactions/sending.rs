@@ -65,7 +65,10 @@ impl<'a> Attempt<'a> {
         self.program.note(format_args!("{result}: {}", self.index));
         self.program.sim.visit(result);
         let mut before = None;
-        self.update(|attempt| before = attempt.is_committed.replace(is_committed));
+        self.update(|attempt| {
+            before = attempt.is_committed.replace(is_committed);
+            attempt.ended_at.get_or_insert(self.program.sim.now());
+        });
         if before == Some(!is_committed) {
             self.program.report(format_args!("two results: transaction {}", self.index));
         }
