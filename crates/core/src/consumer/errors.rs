@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::{ApiKey, ErrorCode};
+use milena_protocol::{ApiKey, DecodeError, ErrorCode};
 
 use super::Handling;
 use crate::cluster::{Cluster, TopicPartition};
@@ -149,6 +149,14 @@ pub(crate) fn topic_refused(topic: &Arc<str>, code: ErrorCode) -> Error {
     Error::from_code(code).in_topic(topic).context(format!("cannot subscribe to topic `{topic}`"))
 }
 
+pub(crate) fn topic_id_missing(topic: &Arc<str>) -> Error {
+    let text = format!(
+        "cannot read topic `{topic}`: this kind of group assigns partitions by topic id, but the broker's Metadata response has none. \
+         Upgrade the broker or its proxy, or use a consumer group with `group.protocol=classic`"
+    );
+    Error::new(ErrorKind::Unsupported, Fault::Peer, text).in_topic(topic)
+}
+
 /// A request to the coordinator failed, and a retry would not help.
 pub(crate) fn join_failed(group: &str, failure: RequestFailure) -> Error {
     let advice = match failure {
@@ -159,6 +167,15 @@ pub(crate) fn join_failed(group: &str, failure: RequestFailure) -> Error {
     };
     let text = format!("cannot join group `{group}`: {failure}{advice}");
     Error::from(failure).with_text(text)
+}
+
+/// The coordinator passes subscriptions and assignments on without reading them, so the fault is that of the member that wrote them.
+pub(crate) fn undecodable_member_data(group: &str, member_id: &str, what: &str, cause: DecodeError) -> Error {
+    let text = format!(
+        "cannot join group `{group}`: member `{member_id}` has sent {what} that cannot be decoded: {cause}. Stop that client, or give \
+         it another `group.id`"
+    );
+    Error::from(cause).with_text(text)
 }
 
 /// The error is fatal if another member uses the same group.instance.id. This member must not join again: the two would fence each

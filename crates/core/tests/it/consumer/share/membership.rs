@@ -83,3 +83,11 @@ fn share_01_member_leaves_although_it_subscribes_again_at_once() {
     worker.poll_nothing();
     assert_eq!(worker.member_epochs(), [0, 1, -1, 0, 1]);
 }
+
+#[test]
+fn broker_without_topic_ids_causes_an_error() {
+    let mut worker = Worker::new(&[1], &[]);
+    worker.harness.peer.cluster.topic("t").id = milena_protocol::Uuid::ZERO;
+    let error = worker.poll().unwrap_err().to_string();
+    assert!(error.contains("cannot read topic `t`") && error.contains("topic id"), "{error}");
+}
