@@ -75,13 +75,13 @@ fn listener_without_find_coordinator_is_an_error() {
 }
 
 #[test]
-fn share_01_member_leaves_although_it_subscribes_again_at_once() {
+fn share_01_subscription_directly_after_unsubscribe_joins_again() {
     let (mut worker, _) = Worker::holding(1, &[]);
     worker.poll_nothing();
     worker.handle.subscribe([].into());
     worker.handle.subscribe(["t".into()].into());
     worker.poll_nothing();
-    assert_eq!(worker.member_epochs(), [0, 1, -1, 0, 1]);
+    assert_eq!(worker.member_epochs(), [0, 1, 0, 1], "the join replaces the unsent leave");
 }
 
 #[test]
