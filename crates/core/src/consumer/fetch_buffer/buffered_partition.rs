@@ -214,7 +214,10 @@ impl BufferedPartition {
             self.offsets.polled(current.position_at(last), current.records_end(position.offset, last));
         }
         self.offsets.handled();
-        self.offsets.polled(current.position_at(next_offset), current.records_end(last, next_offset));
+        // A stream stops on a marker only at the end of a fetch. A program that stores offsets gets here for each record.
+        let is_at_end = next_offset >= current.next_offset;
+        let records_end = if is_at_end { current.records_end(last, next_offset) } else { Some(next_offset) };
+        self.offsets.polled(current.position_at(next_offset), records_end);
     }
 }
 
