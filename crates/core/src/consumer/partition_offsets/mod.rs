@@ -118,16 +118,18 @@ impl PartitionOffsets {
     /// A poll has moved the position to `end`. `records_end` is the offset after its last record, unless it has passed only markers.
     pub(super) fn polled(&mut self, end: FetchPosition, records_end: Option<i64>) {
         self.origin.delivered_topic_id = Some(self.origin.topic_id);
+        if let Handling::Librdkafka { stores_on_delivery } = self.handling {
+            self.position = Some(end);
+            if stores_on_delivery {
+                self.handled = Some(end);
+                self.metadata.clear();
+            }
+            return;
+        }
         // After a seek back, records that were handled before are in work again.
         self.handled = self.handled_position();
-        self.position = Some(end);
-        if self.handling == (Handling::Librdkafka { stores_on_delivery: true }) {
-            self.handled = Some(end);
-            self.metadata.clear();
-        } else {
-            self.work_end = self.work_end.max(records_end);
-            self.catch_up();
-        }
+        (self.position, self.work_end) = (Some(end), self.work_end.max(records_end));
+        self.catch_up();
     }
 
     /// The program asks for the next records, so it has handled the earlier ones, unless it declares that in another way.
@@ -153,13 +155,14 @@ impl PartitionOffsets {
         let limit = if is_before_seek { self.restart } else { self.position };
         if limit.is_some_and(|limit| position.offset <= limit.offset) {
             self.finish_work_before(position);
+            self.catch_up();
         }
     }
 
     /// The program asks for a seek. Returns false if the seek must wait, because the open transaction has records of the partition. It
     /// would erase both the offset to commit with their results, and the one to return to after an abort.
     pub(super) fn seek_requested(&mut self, start: StartAt) -> bool {
-        let must_wait = self.handling == Handling::Transaction && self.work_end.is_some();
+        let must_wait = self.is_in_transaction();
         self.deferred_seek = must_wait.then_some(start);
         !must_wait
     }
@@ -206,7 +209,10 @@ impl PartitionOffsets {
             self.take_back_from(position);
         }
         let restart = offset_of(self.restart);
-        if before.is_none() || restart == before || may_be_back && restart > Some(position.offset) {
+        if before.is_none()
+            || restart == before && !self.is_in_transaction()
+            || may_be_back && restart > Some(position.offset)
+        {
             self.restart = Some(position);
         }
         self.catch_up();
@@ -267,7 +273,9 @@ impl PartitionOffsets {
         topic_id: Uuid,
         id: FetchId,
     ) -> Option<StartAt> {
-        if !self.has_sought_since(id) {
+        // A partition without records in the transaction may have had a seek or a reset meanwhile, which a rewind must not undo.
+        let is_reset = self.uncommitted().is_none() && offset_of(self.position) != Some(position.offset);
+        if !self.has_sought_since(id) && !is_reset {
             self.commit_sent(position, topic_id);
             self.batch_ended();
         }
@@ -285,6 +293,10 @@ impl PartitionOffsets {
     /// The assignment has ended. Returns the position if there are uncommitted records, which the next owner gets again.
     pub(super) fn revoked(&self) -> Option<i64> {
         offset_of(self.uncommitted())
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        self.handling == Handling::Transaction && self.work_end.is_some()
     }
 
     fn start_at(&mut self, id: FetchId, start: Option<FetchPosition>) {

@@ -131,7 +131,7 @@ impl World {
             (Event::Reset(offset), _) => {
                 self.offsets.reset(FetchPosition::new(offset));
                 let model = &mut self.model;
-                if model.abort_to == model.position || model.abort_to > Some(offset) {
+                if model.abort_to == model.position && model.in_work == 0 || model.abort_to > Some(offset) {
                     model.abort_to = Some(offset);
                 }
                 (model.position, model.done) = (Some(offset), model.done | before(offset));
@@ -354,4 +354,13 @@ fn rdkafka_62_model_of_the_rules_of_librdkafka() {
     for stores_on_delivery in [false, true] {
         assert_eq!(find_violation(Handling::Librdkafka { stores_on_delivery }), None);
     }
+}
+
+/// In the model, a transaction commits at once. Here its start turns out to be beyond the log while the commit is in flight.
+#[test]
+fn transactions_80_commit_of_a_start_does_not_undo_a_reset() {
+    let World { mut offsets, topic_id, last_id, .. } = World::new(Handling::Transaction);
+    offsets.reset(FetchPosition::new(0));
+    offsets.transaction_committed(FetchPosition::new(FIRST_COMMIT), topic_id, last_id);
+    assert_eq!((offsets.uncommitted(), offset_of(offsets.unsaved_start(true))), (None, Some(0)));
 }
