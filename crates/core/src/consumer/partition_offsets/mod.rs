@@ -259,8 +259,9 @@ impl PartitionOffsets {
         let Some(last) = self.sent.filter(|_| !self.has_sought_since(id)) else { return };
         self.sent.take_if(|last| last.offset == position.offset);
         let confirmed = earlier(position, last);
-        // A commit of the records before a seek must not undo that seek.
-        self.restart = later(Some(confirmed), self.restart.filter(|_| self.is_skipping));
+        // A commit of the records before a seek must not undo that seek. Only one that has taken records back moves a rewind back.
+        let is_taken_back = !self.is_skipping && offset_of(self.handled) < offset_of(self.restart);
+        self.restart = later(Some(confirmed), self.restart.filter(|_| !is_taken_back));
         if !self.handling.is_librdkafka() {
             self.finish_work_before(confirmed);
         }

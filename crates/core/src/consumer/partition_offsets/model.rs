@@ -76,6 +76,8 @@ struct Model {
     owed: u8,
     /// Whether the program has chosen a start or committed a lower offset, and has declared nothing as handled since.
     is_held_back: bool,
+    /// The target of the last seek, until a reset or a named commit leads to before it.
+    seek_target: Option<i64>,
     /// The start of the last poll, until the next event.
     last_poll: Option<i64>,
     /// In transactions: where an abort returns to, and the seek that waits for the commit.
@@ -131,6 +133,7 @@ impl World {
             (Event::Reset(offset), _) => {
                 self.offsets.reset(FetchPosition::new(offset));
                 let model = &mut self.model;
+                model.seek_target = model.seek_target.min(Some(offset));
                 if model.abort_to == model.position && model.in_work == 0 || model.abort_to > Some(offset) {
                     model.abort_to = Some(offset);
                 }
@@ -230,6 +233,7 @@ impl World {
         let model = &mut self.model;
         // In a transaction, the records in work that an abort would not deliver again are lost. `check` finds them.
         (model.position, model.abort_to, model.waiting_seek) = (start.offset(), start.offset(), None);
+        model.seek_target = start.offset();
         model.done |= before(start.offset().unwrap_or(LOG_END));
         model.is_held_back |= self.offsets.handling.stores_offsets();
     }
@@ -253,6 +257,7 @@ impl World {
         let offset = named.or(offset_of(self.offsets.committable_by_reader()))?;
         let model = &mut self.model;
         if named.is_some() {
+            model.seek_target = model.seek_target.min(named);
             (model.named, model.is_held_back) = (model.named | before(offset), true);
         } else if self.offsets.handling == Handling::NextPoll {
             model.done |= std::mem::take(&mut model.in_work);
@@ -292,6 +297,8 @@ impl World {
         };
         if offset_of(self.offsets.position()) != model.position {
             Err("the position is wrong (invariant 3, or a call had no effect)")
+        } else if model.position < model.seek_target {
+            Err("a rewind has undone a seek")
         } else if passed & !model.done != 0 {
             Err("a commit passes an unhandled record (invariant 1)")
         } else if passed & model.in_work != 0 {
