@@ -267,9 +267,10 @@ impl Written {
         let of_deleted = results.filter(|record| deleted.iter().any(|input| Some(input.id) == record.input));
         let stray =
             of_deleted.map(|record| &history.transactions.attempts[record.attempt]).filter(|attempt| {
+                let ended_at = attempt.ended_at.or(history.instances[attempt.instance].ended_at);
                 attempt.is_committed != Some(false)
                     && attempt.commit_called_at.is_some_and(|at| at < created.at + STRAY_TIME)
-                    && attempt.ended_at.is_none_or(|at| at >= created.at)
+                    && ended_at.is_none_or(|at| at >= created.at)
             });
         let mut positions = stray.flat_map(|attempt| &attempt.positions);
         positions.any(|((topic, partition), offset)| {
