@@ -37,20 +37,16 @@ impl Responsiveness {
         oldest.sent_at.max(self.answered_at).max(self.moved_at).max(self.throttled_until) + oldest.may_wait
     }
 
-    pub(super) fn mean_response_time(&self) -> Duration {
-        self.response_times.estimate.map_or(Duration::ZERO, |estimate| estimate.mean)
-    }
-
     /// Returns the silence after which the broker is unresponsive.
     pub(super) fn silence_bound(&self, floor: Duration) -> Duration {
         self.response_times.bound(floor)
     }
 
     pub(super) fn note_response(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
-        let waited = now - request.sent_at.max(self.answered_at).max(self.throttled_until);
-        let took = waited.saturating_sub(request.may_wait);
-        // A client that never takes a broker for unresponsive has no floor, and so no reason to limit a sample.
-        self.response_times.record_response_time(took, floor.unwrap_or(took));
+        if let Some(floor) = floor {
+            let took = now - request.sent_at.max(self.answered_at).max(self.throttled_until);
+            self.response_times.record_response_time(took.saturating_sub(request.may_wait), floor);
+        }
         self.answered_at = now;
     }
 

@@ -451,13 +451,12 @@ impl Reservation {
         }
     }
 
-    /// Like [`shrink_to`](Self::shrink_to), for the needs of a batch of `bytes`.
-    pub(crate) fn shrink_batch_to(&mut self, bytes: usize) {
-        self.shrink_to(self.pool.charge_for(bytes));
+    /// Keeps what a batch of `bytes` needs, and returns the rest as a reservation of its own.
+    pub(crate) fn shrink_batch_to(&mut self, bytes: usize) -> Self {
+        self.split_off(self.pool.charge_for(bytes))
     }
 
-    /// Moves the bytes above `bytes` to a reservation of their own, which the caller can drop after it has released its locks.
-    pub(crate) fn split_off(&mut self, bytes: usize) -> Self {
+    fn split_off(&mut self, bytes: usize) -> Self {
         let surplus = self.bytes.saturating_sub(bytes);
         self.bytes -= surplus;
         Self { pool: Arc::clone(&self.pool), bytes: surplus, account: self.account }

@@ -1,6 +1,17 @@
 //! [`OpenBatch`]: a batch that was never sent, and how it is cut into smaller ones.
+//!
+//! Each record has its own delivery.timeout.ms, but the records of a batch share one result. Suppose that the timeout is 10 s, and that 50
+//! small records arrive in each second of an outage of 11 s. Hundreds of them fit into one batch. Java's producer counts from the first,
+//! so the youngest fails after a few milliseconds. Counting from the last would instead keep the oldest for 20 s.
+//!
+//! So the Sender puts an [`AgeMark`] into a waiting batch after each 1 % of the timeout. When the records before the first mark have
+//! expired, it cuts them off and fails them, and the others stay together as one batch. It would be simpler to close each batch after that
+//! 1 %. But a request carries only one batch of a partition, so a slow or throttled leader would never catch up with such small batches.
+//!
+//! A batch that was sent cannot be cut any more, because a broker may have written it. Its timeout counts from its last record.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::records::{BatchBuilder, RecordBatch, RecordBatches, RecordsError, Seal};
@@ -10,10 +21,6 @@ use super::completion::{Completer, Outcome, Piece};
 use super::size_limits::BatchLimit;
 use crate::invariant::bug;
 use crate::time::Instant;
-
-/// What a closed batch is charged beyond its bytes, for the structures that track it. Without it, an outage could fill buffer.memory with
-/// tiny batches that really need several times as much.
-const BOOKKEEPING_BYTES: usize = 256;
 
 /// When the records of a batch were appended.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +37,22 @@ impl AppendTimes {
     }
 }
 
+/// Says that the first `records` records of a batch had been appended at a time.
+#[derive(Clone, Copy, Debug)]
+struct AgeMark {
+    records: u32,
+    at: Instant,
+}
+
+/// Where to cut a batch.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Cut {
+    /// Into pieces for a broker with this limit. The first two keep the limit. Later ones double, as the limit is expected to.
+    BySize(BatchLimit),
+    /// Into this number of records, and the rest.
+    After(u32),
+}
+
 /// A batch that was not sent yet. It may still accept records.
 #[derive(Debug)]
 pub(crate) struct OpenBatch {
@@ -39,6 +62,8 @@ pub(crate) struct OpenBatch {
     pub(crate) appended_at: AppendTimes,
     /// The number of records that `appended_at` covers.
     timed_records: u32,
+    /// In ascending order. Empty unless the batch has waited for an unusually long time.
+    marks: Vec<AgeMark>,
 }
 
 impl OpenBatch {
@@ -46,7 +71,14 @@ impl OpenBatch {
     pub(crate) fn new(memory: Reservation, pool: &BufferPool, completer: Completer, now: Instant) -> Self {
         let mut builder = BatchBuilder::new(pool.buffer(memory.bytes()));
         builder.reserve_to(memory.bytes());
-        Self { builder, memory, completer, appended_at: AppendTimes::at(now), timed_records: 1 }
+        Self {
+            builder,
+            memory,
+            completer,
+            appended_at: AppendTimes::at(now),
+            timed_records: 1,
+            marks: Vec::new(),
+        }
     }
 
     /// Takes `now` as the time of the records that were appended since the last call.
@@ -60,10 +92,25 @@ impl OpenBatch {
         }
     }
 
-    /// Shrinks the buffer of a batch that is closed before it is full, and returns the memory that it no longer needs.
-    pub(super) fn shrink_to_fit(&mut self) -> Reservation {
-        self.builder.shrink_to(self.builder.len());
-        self.memory.split_off(self.builder.len() + BOOKKEEPING_BYTES)
+    /// Puts a mark behind the current records, unless the previous mark is younger than `spacing`.
+    pub(super) fn mark_age(&mut self, spacing: Duration, now: Instant) {
+        self.note_appends(now);
+        let previous =
+            self.marks.last().copied().unwrap_or(AgeMark { records: 0, at: self.appended_at.first });
+        if self.timed_records > previous.records && now >= previous.at + spacing {
+            self.marks.push(AgeMark { records: self.timed_records, at: self.appended_at.last });
+        }
+    }
+
+    /// Returns a time at which the first `records` records had been appended.
+    pub(super) fn appended_by(&self, records: u32) -> Instant {
+        self.marks.iter().find(|mark| mark.records >= records).map_or(self.appended_at.last, |mark| mark.at)
+    }
+
+    /// Returns the cut that separates the oldest records from the others. None if all have about the same age.
+    pub(super) fn cut_by_age(&self) -> Option<Cut> {
+        let oldest = self.marks.first()?.records;
+        (oldest < self.builder.record_count()).then_some(Cut::After(oldest))
     }
 
     /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves the same amount of memory.
@@ -79,19 +126,20 @@ impl OpenBatch {
         true
     }
 
-    /// Returns unused memory to the pool if the batch fills at most a quarter of its buffer.
-    pub(super) fn give_back_unused(&mut self) {
-        if self.builder.len() * 4 <= self.memory.bytes() {
-            self.memory.shrink_batch_to(self.builder.len());
-            self.builder.shrink_to(self.memory.bytes());
+    /// Shrinks the buffer if the batch fills at most a quarter of it, and returns the unused memory. Drop that without holding a lock,
+    /// because it wakes the callers that wait for memory.
+    pub(super) fn take_unused_memory(&mut self) -> Option<Reservation> {
+        if self.builder.len() * 4 > self.memory.bytes() {
+            return None;
         }
+        let unused = self.memory.shrink_batch_to(self.builder.len());
+        self.builder.shrink_to(self.memory.bytes());
+        Some(unused)
     }
 
-    /// Returns the records in smaller batches, because the batch has grown beyond the limit for its broker.
-    ///
-    /// The first two keep the limit. Later ones double, as the limit is expected to.
-    pub(super) fn cut(self, limit: BatchLimit, pool: &Arc<BufferPool>) -> Vec<Self> {
-        let Ok(parts) = self.cut_records(limit) else {
+    /// Returns the records in smaller batches. Each record keeps its age.
+    pub(super) fn cut(self, cut: Cut, pool: &Arc<BufferPool>) -> Vec<Self> {
+        let Ok(parts) = self.cut_records(cut) else {
             bug!("cannot decode an open batch to cut it");
             return vec![self];
         };
@@ -100,22 +148,33 @@ impl OpenBatch {
             builder.shrink_to(builder.len());
             let completer = self.completer.piece();
             pieces.push(Piece { first, base: 0, completion: Arc::clone(completer.completion()) });
-            first += builder.record_count();
             let memory = pool.force(builder.len(), self.memory.account());
             let timed_records = builder.record_count();
-            batches.push(Self { builder, memory, completer, appended_at: self.appended_at, timed_records });
+            let end = first + timed_records;
+            let appended_at = AppendTimes { last: self.appended_by(end), ..self.appended_at };
+            let inner_marks = self.marks.iter().filter(|mark| first < mark.records && mark.records < end);
+            let marks = inner_marks.map(|mark| AgeMark { records: mark.records - first, ..*mark }).collect();
+            batches.push(Self { builder, memory, completer, appended_at, timed_records, marks });
+            first = end;
         }
         self.completer.complete(Outcome::Split(pieces));
         self.memory.recycle(self.builder.into_buffer());
         batches
     }
 
-    fn cut_records(&self, limit: BatchLimit) -> Result<Vec<BatchBuilder>, RecordsError> {
+    fn cut_records(&self, cut: Cut) -> Result<Vec<BatchBuilder>, RecordsError> {
+        let (limit, boundary) = match cut {
+            Cut::BySize(limit) => (limit, None),
+            Cut::After(records) => {
+                (BatchLimit { bytes: usize::MAX, expected_bytes: usize::MAX }, Some(records))
+            }
+        };
         let mut parts: Vec<BatchBuilder> = Vec::new();
         let mut size = limit.bytes;
-        for record in self.decode()?.records(usize::MAX)? {
+        for (index, record) in (0..).zip(self.decode()?.records(usize::MAX)?) {
             let record = record?;
-            if parts.last().is_none_or(|last| last.len() + last.size_of(&record) > size) {
+            let has_room = parts.last().is_some_and(|last| last.len() + last.size_of(&record) <= size);
+            if !has_room || boundary == Some(index) {
                 if parts.len() >= 2 {
                     size = size.saturating_mul(2).min(limit.expected_bytes);
                 }

@@ -10,7 +10,7 @@ use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::BuiltInPartitioner;
 use super::buffer_pool::{BufferPool, QueueId};
-use super::open_batch::OpenBatch;
+use super::open_batch::{Cut, OpenBatch};
 use super::size_limits::{BatchLimit, Room};
 use crate::record::Record;
 use crate::sync::{AtomicBool, AtomicU64, AtomicUsize, Mutex, MutexGuard, Ordering};
@@ -68,6 +68,8 @@ pub(crate) struct QueueState {
     /// Whether the queue is in the Sender's set of active queues, or in the list that the Sender will take
     /// next.
     listed: bool,
+    /// Whether the open batch is young enough to grow beyond batch.size.
+    can_grow: bool,
     /// Whether the queue's topic was freed. A caller with old metadata must look for the new queue.
     pub(crate) is_freed: bool,
 }
@@ -120,6 +122,7 @@ impl PartitionQueue {
             max_batch,
             lowered_until: Instant::ORIGIN,
             listed: false,
+            can_grow: true,
             is_freed: false,
         };
         let hints = Hints {
@@ -163,7 +166,7 @@ impl PartitionQueue {
             state.max_batch = self.max_batch;
         }
         self.close_open(state, batch.appended_at.first);
-        state.open = Some(batch);
+        (state.open, state.can_grow) = (Some(batch), true);
         !std::mem::replace(&mut state.listed, true)
     }
 
@@ -187,7 +190,7 @@ impl PartitionQueue {
         timestamp: i64,
         needed: usize,
     ) -> Option<Appended> {
-        let max_batch = state.max_batch;
+        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
         let batch = state.open.as_mut()?;
         let before = batch.builder.len();
         // The first record of a batch always fits, because the batch was created for its size.
@@ -268,28 +271,40 @@ impl PartitionQueue {
     }
 
     /// Cuts the oldest batch to `limit`, and takes it if it then fits into `room`.
+    ///
+    /// If the partition `is_failing`, this batch will probably expire too. It then gets only records of about the same age, because the older
+    /// ones would have to wait for the timeout of the youngest (accumulator_65).
     pub(super) fn take_within(
         &self,
         room: Room,
         limit: BatchLimit,
+        is_failing: bool,
         pool: &Arc<BufferPool>,
         now: Instant,
     ) -> Option<OpenBatch> {
         let mut state = self.lock_at(now);
+        if is_failing && let Some(cut) = state.oldest_batch()?.cut_by_age() {
+            self.cut_oldest(&mut state, cut, pool);
+        }
         let limit = limit.at_most(state.max_batch);
         let first = &state.oldest_batch()?.builder;
         if first.len() > limit.bytes && first.record_count() > 1 {
-            let whole = state.full.pop_front().or_else(|| state.open.take())?;
-            for piece in MutexGuard::unlocked(&mut state, || whole.cut(limit, pool)).into_iter().rev() {
-                state.full.push_front(piece);
-            }
-            self.update_hints(&state);
+            self.cut_oldest(&mut state, Cut::BySize(limit), pool);
         }
         let first = state.oldest_batch();
         if first.is_none_or(|first| !room.fits(first.builder.len(), first.builder.record_count())) {
             return None;
         }
         self.take_from(state)
+    }
+
+    /// Replaces the oldest batch by its pieces. The lock is released while the records are copied.
+    fn cut_oldest(&self, state: &mut MutexGuard<'_, QueueState>, cut: Cut, pool: &Arc<BufferPool>) {
+        let Some(whole) = state.full.pop_front().or_else(|| state.open.take()) else { return };
+        for piece in MutexGuard::unlocked(state, || whole.cut(cut, pool)).into_iter().rev() {
+            state.full.push_front(piece);
+        }
+        self.update_hints(state);
     }
 
     /// Takes the oldest batch in order to fail it.
@@ -305,7 +320,7 @@ impl PartitionQueue {
         if let Some(batch) = &mut batch {
             batch.completer.set_records(batch.builder.record_count());
             batch.completer.sizes.batch = batch.builder.len();
-            batch.give_back_unused();
+            drop(batch.take_unused_memory());
         }
         batch
     }
@@ -320,13 +335,24 @@ impl PartitionQueue {
         self.hints.full.store(full, Ordering::Relaxed);
     }
 
-    /// Takes the oldest batch if all its records have waited for `timeout`. Otherwise returns when to ask again.
-    pub(crate) fn take_expired(&self, timeout: Duration, now: Instant) -> Result<OpenBatch, Instant> {
+    /// Takes the oldest records if they have waited for `timeout`. Otherwise returns when to ask again.
+    pub(crate) fn take_expired(
+        &self,
+        timeout: Duration,
+        pool: &Arc<BufferPool>,
+        now: Instant,
+    ) -> Result<OpenBatch, Instant> {
         // Under the lock, because a purge may take the oldest batch at any time.
-        let state = self.lock_at(now);
-        let expires_at = state.oldest_batch().map_or(now, |batch| batch.appended_at.last) + timeout;
+        let mut state = self.lock_at(now);
+        let Some(oldest) = state.oldest_batch() else { return Err(now + timeout) };
+        let expires_at = oldest.appended_by(1) + timeout;
         if now < expires_at {
             return Err(expires_at);
+        }
+        if now < oldest.appended_at.last + timeout
+            && let Some(cut) = oldest.cut_by_age()
+        {
+            self.cut_oldest(&mut state, cut, pool);
         }
         self.take_from(state).ok_or(expires_at)
     }
@@ -352,17 +378,20 @@ impl PartitionQueue {
         was_higher
     }
 
-    /// Closes the open batch if it has accepted records for `fill_time`, because all its records expire together (accumulator_65).
-    pub(crate) fn close_old_batch(&self, fill_time: Duration, now: Instant) {
-        let mut state = self.state.lock();
+    /// Marks the age of the records in the open batch, so that they can expire with this `precision` (accumulator_65).
+    ///
+    /// A batch that is older than that no longer grows beyond batch.size, because each cut of expired records copies the whole batch.
+    pub(crate) fn mark_age(&self, precision: Duration, now: Instant) {
+        let mut guard = self.state.lock();
+        let state = &mut *guard;
         let Some(batch) = &mut state.open else { return };
-        if now >= batch.appended_at.first + fill_time {
-            let unused_memory = batch.shrink_to_fit();
+        batch.mark_age(precision / 2, now);
+        let stops_growing = now >= batch.appended_at.first + precision && std::mem::take(&mut state.can_grow);
+        if stops_growing && batch.memory.bytes() > 2 * self.batch_size {
             state.last_batch = batch.builder.len();
-            self.close_open(&mut state, now);
-            // Returning the memory wakes the callers that wait for it.
-            drop(state);
-            drop(unused_memory);
+            let unused = batch.take_unused_memory();
+            drop(guard);
+            drop(unused);
         }
     }
 

@@ -55,6 +55,8 @@ pub(crate) struct PartitionState {
     drained_records: u64,
     pub(crate) sequence: PartitionSequence,
     pub(crate) last_error: LastError,
+    /// Whether the last attempt has ended without an acknowledgement.
+    pub(crate) is_failing: bool,
 }
 
 /// The error of a partition's last failed attempt, for the batches that expire.
@@ -144,6 +146,7 @@ impl PartitionState {
             drained_records: 0,
             sequence: PartitionSequence::default(),
             last_error: LastError::default(),
+            is_failing: false,
         }
     }
 

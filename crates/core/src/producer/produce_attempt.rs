@@ -75,6 +75,7 @@ impl PartitionState {
         context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
         let event = BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
         let action = batch.apply(event, context.policy);
+        self.is_failing = action != Action::Complete;
         match action {
             Action::Complete => {
                 self.acknowledge(&batch, result.for_records(&batch, action), node, context.now);

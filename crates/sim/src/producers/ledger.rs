@@ -55,11 +55,23 @@ impl Ledger {
         self.update_record(record, |sent| sent.outcome = Some((self.sim.now(), outcome)));
     }
 
-    /// The time within which a record has its result: delivery.timeout.ms, counted from the last record of its batch (accumulator_65).
-    pub(super) fn longest_delivery(&self) -> Duration {
-        let config = &self.plan.config;
-        let fill_time = config.delivery_timeout / 50 + config.linger.max(config.client.request_timeout);
-        config.delivery_timeout + fill_time
+    /// Notes the end of a wait for `record`, or for all records, if it is late.
+    ///
+    /// The timeout of a batch that was sent counts from its youngest record (accumulator_65). That one was queued before the batch's first
+    /// attempt, and before the awaited record could have expired in its queue.
+    pub(super) fn note_end_of_wait(&self, call: &'static str, record: Option<RecordId>, from: Duration) {
+        let setting = self.plan.config.delivery_timeout;
+        let timeout = setting + setting / 50;
+        if self.sim.now() <= from + timeout {
+            return;
+        }
+        let history = self.sim.history();
+        let first_attempt = record.and_then(|record| history.sent.get(&record)?.attempts.first());
+        let closed_at = first_attempt.map_or(Duration::MAX, |attempt| attempt.at).min(from + timeout);
+        let queued_at = history.sent_by(self.id).filter_map(|sent| Some(sent.queued?.at));
+        let youngest = queued_at.filter(|at| *at <= closed_at).fold(from, Duration::max);
+        drop(history);
+        self.note_end(call, youngest, timeout);
     }
 
     /// Notes the end of a call that began at `from`, if it is late.

@@ -103,7 +103,7 @@ impl Session {
         result: &Result<milena::producer::RecordMetadata>,
         from: Duration,
     ) {
-        self.ledger.note_end("a delivery", from, self.ledger.longest_delivery());
+        self.ledger.note_end_of_wait("a delivery", Some(record), from);
         self.ledger.note_result(record, result);
         if let Err(error) = result {
             self.end_if_fatal(error);

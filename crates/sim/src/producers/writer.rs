@@ -204,7 +204,7 @@ impl Writer {
         });
         let from = ledger.sim.now();
         let result = self.producer.flush().await;
-        ledger.note_end("`flush`", from, ledger.longest_delivery());
+        ledger.note_end_of_wait("`flush`", None, from);
         self.session.compare("flush", &result, deliveries);
     }
 

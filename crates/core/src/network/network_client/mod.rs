@@ -404,11 +404,6 @@ impl NetworkClient {
         self.nodes.sizes(node.into())
     }
 
-    /// Returns the time that the node usually needs for a request, without the wait behind earlier ones. Zero if that is not known yet.
-    pub(crate) fn response_time(&self, node: NodeId) -> Duration {
-        self.nodes.get(node.into()).map_or(Duration::ZERO, |state| state.responsiveness.mean_response_time())
-    }
-
     /// Passes the records of a decoded fetch response to the [`SizeController`].
     pub(crate) fn note_fetched_records(&mut self, node: NodeId, sample: FetchSample, took: Duration) {
         if let Some(state) = self.nodes.get_mut((node, Lane::Fetch).into()) {

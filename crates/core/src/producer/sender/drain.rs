@@ -216,7 +216,13 @@ impl Sender {
             },
             // Queued batches must be compressed first.
             None if settings.compression != Compression::None => return Ok(None),
-            None => match partition.queue.take_within(room, limit, accumulator.pool(), turn.now) {
+            None => match partition.queue.take_within(
+                room,
+                limit,
+                partition.is_failing,
+                accumulator.pool(),
+                turn.now,
+            ) {
                 Some(open) => {
                     let order = partition.next_order(open.builder.record_count());
                     ProducerBatch::new(open, order)
@@ -458,9 +464,13 @@ impl Sender {
                 continue;
             }
             let limit = limit.before_compression(partition.compression_ratio);
-            let Some(batch) =
-                partition.queue.take_within(Room::UNLIMITED, limit, accumulator.pool(), turn.now)
-            else {
+            let Some(batch) = partition.queue.take_within(
+                Room::UNLIMITED,
+                limit,
+                partition.is_failing,
+                accumulator.pool(),
+                turn.now,
+            ) else {
                 continue;
             };
             partition.compressing = true;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
 
-use super::buffer_pool::QueueId;
+use super::buffer_pool::{BufferPool, QueueId};
 use super::completion::Outcome;
 use super::idempotence_manager::NOT_AUTHORIZED;
 use super::partition_queue::PartitionQueue;
@@ -67,21 +67,7 @@ struct Settings {
 }
 
 impl Settings {
-    /// How long a batch accepts records, given the usual time that its leader needs for a request.
-    ///
-    /// The records of a batch fail together, when the last of them has waited for delivery.timeout.ms. So the first one fails late by as
-    /// long as the batch was open. Suppose that the timeout is 10 s, and that 50 small records arrive in each second of an outage of 11 s.
-    /// Java's producer puts hundreds of them into one batch and counts from the first, so the youngest fails after a few milliseconds.
-    /// Here, the Sender looks at the batch every 100 ms and closes it once it is 100 ms old. Each record then gets between 10 and 10.2 s.
-    ///
-    /// This must not make the batches of a healthy partition smaller, so a batch stays open for linger.ms in any case. And a request
-    /// carries only one batch of a partition: if batches were closed faster than the leader takes requests, the queue would grow until
-    /// all records expire. With twice the response time, a backlog of such batches shrinks again.
-    fn fill_time(&self, response_time: Duration) -> Duration {
-        let leader_pace = (response_time * 2).min(self.request_timeout);
-        self.expiry_precision().max(self.linger).max(leader_pace)
-    }
-
+    /// How exactly the age of a queued record is known. It fails up to twice this time after its delivery.timeout.ms.
     fn expiry_precision(&self) -> Duration {
         (self.delivery_timeout / 100).max(Duration::from_millis(10)).min(self.delivery_timeout)
     }
@@ -150,7 +136,7 @@ pub struct Sender {
     load: routes::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
-    /// The earliest time at which a batch can expire or must be closed, or its topic must be renewed.
+    /// The earliest time at which a batch can expire or needs an age mark, or its topic must be renewed.
     next_expiry: Instant,
     /// When to free the unused buffers, if nothing is sent before.
     free_spare_at: Instant,
@@ -398,7 +384,7 @@ impl Drop for Sender {
 
 /// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (accumulator_27).
 impl Sender {
-    /// Fails expired batches, closes old ones, and keeps the topics of the others from expiring. Sets `next_expiry`.
+    /// Fails expired batches, marks the age of open ones, and keeps the topics of the others from expiring. Sets `next_expiry`.
     fn expire(&mut self, turn: &mut ProducerTurn<'_>) {
         let (client, now) = (&*turn.client, turn.now);
         let timeout = self.settings.delivery_timeout;
@@ -411,11 +397,10 @@ impl Sender {
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
                 timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
             };
-            next = next.min(expire_partition(partition, error, timeout, now));
+            next = next.min(expire_partition(partition, self.accumulator.pool(), error, timeout, now));
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
             partition.resolve(self.settings.policy, turn.state);
-            let response_time = leader.map_or(Duration::ZERO, |leader| client.network.response_time(leader));
-            partition.queue.close_old_batch(self.settings.fill_time(response_time), now);
+            partition.queue.mark_age(self.settings.expiry_precision(), now);
             // A record that goes into an open batch reads no clock, so its caller cannot renew the topic (metadata_10).
             if partition.has_pending_records()
                 && let Some(topic) = client.metadata.cluster().topic(&partition.queue.topic)
@@ -455,7 +440,7 @@ impl Sender {
     ) {
         for id in &self.active {
             let Some(partition) = self.partitions.expected_mut(*id) else { continue };
-            expire_partition(partition, error, Duration::ZERO, turn.now);
+            expire_partition(partition, self.accumulator.pool(), error, Duration::ZERO, turn.now);
             partition.resolve(self.settings.policy, turn.state);
         }
     }
@@ -504,6 +489,7 @@ fn wait_reason_of(
 /// `error` gets the partition's last error, if that has occurred during the life of the batch.
 fn expire_partition(
     partition: &mut PartitionState,
+    pool: &Arc<BufferPool>,
     error: impl Fn(&PartitionQueue, Option<Arc<str>>) -> ProduceError,
     timeout: Duration,
     now: Instant,
@@ -519,7 +505,7 @@ fn expire_partition(
         partition.waiting.remove(place);
     }
     let queue_expires_at = loop {
-        match partition.queue.take_expired(timeout, now) {
+        match partition.queue.take_expired(timeout, pool, now) {
             Ok(batch) => {
                 let cause = partition.last_error.since(batch.appended_at.first);
                 batch.completer.complete(Outcome::Failed(error(&partition.queue, cause)));

@@ -151,7 +151,7 @@ impl Sender {
                     partition: queue.partition,
                     count: topic.partitions.len(),
                 };
-                expire_partition(partition, error, Duration::ZERO, turn.now);
+                expire_partition(partition, self.accumulator.pool(), error, Duration::ZERO, turn.now);
                 partition.resolve(self.settings.policy, turn.state);
             }
         }

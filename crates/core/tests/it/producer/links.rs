@@ -489,7 +489,7 @@ fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
     }
 }
 
-/// 1 % of the timeout is 30 ms, but the leader takes only one batch in 300 ms.
+/// 1 % of the timeout is 30 ms, but the leader takes only one batch in 800 ms.
 #[test]
 fn accumulator_65_slow_leader_is_not_flooded_with_small_batches() {
     let settings = [
@@ -498,7 +498,7 @@ fn accumulator_65_slow_leader_is_not_flooded_with_small_batches() {
         ("max.in.flight.requests.per.connection", "1"),
     ];
     let mut test = Test::warm(config_with(&settings), 1, &[1]);
-    test.harness.peer.broker(1).delay = ms(300);
+    test.harness.peer.broker(1).delay = ms(800);
     let mut sent = Vec::new();
     for _ in 0..2_000 {
         sent.push(test.send(0, "x"));
