@@ -165,13 +165,13 @@ impl LogReader<'_> {
         let is_later = |lost: &RecordBatch| {
             lost.header().producer_id == producer_id && lost.header().base_offset > written.id.offset
         };
-        let mut losses = log.losses.iter().map(|loss| &loss.batches);
-        let lacks_own_marker = if written.is_lost {
-            fate == Fate::Open
-        } else {
-            losses.any(|lost| lost[0].header().base_offset <= offset && lost.iter().any(is_later))
-        };
-        if lacks_own_marker {
+        let lacks_own_marker = log.losses.iter().any(|loss| {
+            let lost_from = loss.batches[0].header().base_offset;
+            // The loss that has taken the record itself has kept it together with its marker.
+            let is_own_loss = written.is_lost && lost_from <= written.id.offset;
+            !is_own_loss && lost_from <= offset && loss.batches.iter().any(is_later)
+        });
+        if lacks_own_marker || (written.is_lost && fate == Fate::Open) {
             return Fate::Unknown(Excuse::LostRecords);
         }
         // A marker is final, so a coordinator that loses its log afterwards changes nothing.
