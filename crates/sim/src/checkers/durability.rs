@@ -50,9 +50,11 @@ fn check_loss(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
     if cluster.disk_losses.iter().all(|(at, _)| *at > loss.at) {
         return Some(("lost committed records", format!("{what}, although no disk has lost data")));
     }
+    // The holder needs the whole batch: after DeleteRecords, an empty log can start and end in the middle of it.
+    let first_batch_end = loss.batches.first()?.header().next_offset();
     // A log with a gap may still be the best one.
     let needed =
-        if cluster.damaged_brokers.contains(&loss.leader) { log.end_offset.max(to) } else { from + 1 };
+        if cluster.damaged_brokers.contains(&loss.leader) { log.end_offset.max(to) } else { first_batch_end };
     let (holder, end) = loss.holders.iter().find(|(_, end)| *end >= needed)?;
     Some(("incomplete leader", format!("{what}, although b{holder} has all records below {end}")))
 }
