@@ -165,13 +165,13 @@ impl LogReader<'_> {
         let is_later = |lost: &RecordBatch| {
             lost.header().producer_id == producer_id && lost.header().base_offset > written.id.offset
         };
-        let mut losses = log.losses.iter().map(|loss| &loss.batches);
-        let lacks_own_marker = if written.is_lost {
-            fate == Fate::Open
-        } else {
-            losses.any(|lost| lost[0].header().base_offset <= offset && lost.iter().any(is_later))
-        };
-        if lacks_own_marker {
+        let lacks_own_marker = log.losses.iter().any(|loss| {
+            let lost_from = loss.batches[0].header().base_offset;
+            // The loss that has taken the record itself has kept it together with its marker.
+            let is_own_loss = written.is_lost && lost_from <= written.id.offset;
+            !is_own_loss && lost_from <= offset && loss.batches.iter().any(is_later)
+        });
+        if lacks_own_marker || (written.is_lost && fate == Fate::Open) {
             return Fate::Unknown(Excuse::LostRecords);
         }
         // A marker is final, so a coordinator that loses its log afterwards changes nothing.
@@ -267,9 +267,10 @@ impl Written {
         let of_deleted = results.filter(|record| deleted.iter().any(|input| Some(input.id) == record.input));
         let stray =
             of_deleted.map(|record| &history.transactions.attempts[record.attempt]).filter(|attempt| {
+                let ended_at = attempt.ended_at.or(history.instances[attempt.instance].ended_at);
                 attempt.is_committed != Some(false)
                     && attempt.commit_called_at.is_some_and(|at| at < created.at + STRAY_TIME)
-                    && attempt.ended_at.is_none_or(|at| at >= created.at)
+                    && ended_at.is_none_or(|at| at >= created.at)
             });
         let mut positions = stray.flat_map(|attempt| &attempt.positions);
         positions.any(|((topic, partition), offset)| {
