@@ -21,7 +21,7 @@ test('ui_37_each_format_is_shown_and_searched_by_field', async () => {
     await visit(page, `topics/${topic}?q=count>2 city:köln key.id=7&cols=key.id,count&at=0:0`);
     await expectText(page.locator('aside h2'), new RegExp(topic));
     await expectText(page.locator('aside .reading'), new RegExp(`^${format}, schema \\d+$`));
-    await expectText(rowsOf(page, 'Records'), /^[^\n]*\{"id":7\}73\{"city":"Köln","count":3\}[^\n]*$/);
+    await expectText(rowsOf(page, 'Records'), new RegExp(`^.*\\{"id":7\\}73${topic === 'protobuf' ? 'Order ' : ''}\\{"city":"Köln","count":3\\}.*$`));
     assert.equal(await page.locator('pre').textContent(), '{\n  "city": "Köln",\n  "count": 3\n}');
     await button(field(page, 'Value actions'), 'Hex').click();
     await expectText(page.locator('pre'), /^00000 {2}00 00 00 00/);
@@ -66,7 +66,7 @@ test('ui_11_produce_again_keeps_the_schema_and_the_message', async () => {
   assert.deepEqual((await lastBytes(ui, topic))[1], refund);
   await field(page, 'Value').fill((await field(page, 'Value').inputValue()).replace('5', '6'));
   await produce(2);
-  assert.deepEqual((await lastBytes(ui, topic))[1], ui.framed('protobuf-value', [2, 2, 0x10, 6]));
+  assert.deepEqual((await lastBytes(ui, topic))[1], ui.framed('protobuf-value', [2, 2, 0x10, 6, 0x78, 1]));
 });
 
 test('ui_38_versions_of_a_schema_are_compared', async () => {

@@ -130,8 +130,12 @@ export function decodedOf(record, part, subjects) {
 
 /** Like `inline`, for a key or a value that may have a schema. @param {KafkaRecord} record @param {Part} part @param {Subject[]} subjects */
 export function inlinePart(record, part, subjects, { length = 240 } = {}) {
-  const { json, error, retry } = decodedOf(record, part, subjects) ?? {};
-  if (json !== undefined) return colouredJson(escapeInvisible(json).slice(0, length));
+  const { json, message, error, retry } = decodedOf(record, part, subjects) ?? {};
+  if (json !== undefined) {
+    // The tag names the Protobuf message, so the row need not repeat it.
+    const fields = colouredJson(escapeInvisible(message ? json.replace(/^\{"@type":"[^"]*",?/, '{') : json).slice(0, length));
+    return message ? html`<span class="tag" title=${message}>${message.split('.').pop()}</span> ${fields}` : fields;
+  }
   const raw = inline(record[part], record[`${part}_encoding`], { isCut: part === 'payload' && record.cut, length });
   return error ? html`<span class="tag ${retry ? 'warn' : 'bad'}" title=${error}>${retry ? 'registry down' : 'not decoded'}</span> ${raw}` : raw;
 }
