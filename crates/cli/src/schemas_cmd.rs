@@ -163,7 +163,11 @@ async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) 
     }
     let schema = read(registry, args).await?;
     // Some registries do not parse the schema for a subject without versions.
-    registry.parse(&schema).await.with_context(|| args.file.display().to_string())?;
+    registry
+        .parse(&schema)
+        .await
+        .and_then(|parsed| parsed.check_names())
+        .with_context(|| args.file.display().to_string())?;
     let is_new = !has_subject(registry, subject).await?;
     let reasons = match registry.check(subject, &schema).await {
         Err(error) if is_new && error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -186,12 +190,12 @@ async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) 
     Ok(if reasons.is_empty() { Outcome::Done } else { Outcome::Failed })
 }
 
-/// Reads a `.proto` file with the imports in its folder. `None` for other files, and if the command line names the references.
+/// Reads a `.proto` file with its imports. `None` for other files, and if the command line names the references.
 fn with_local_imports(args: &SchemaFileArgs) -> anyhow::Result<Option<ParsedSchema>> {
     let applies = args.references.is_empty()
         && args.format.is_none_or(|format| format == Format::Protobuf)
         && Format::of_path(&args.file) == Some(Format::Protobuf);
-    Ok(applies.then(|| ParsedSchema::from_file(&args.file)).transpose()?)
+    Ok(applies.then(|| args.includes.read(&args.file)).transpose()?)
 }
 
 /// Reads the file, and finds the versions of its references.

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::error::{Error, Result};
@@ -14,11 +15,18 @@ pub(crate) const REFERENCES_MAX: usize = 200;
 pub(crate) const DEPTH_MAX: usize = 100;
 /// The length of a name in a schema. Parsers copy a namespace for each name in it.
 pub(crate) const NAME_BYTES_MAX: usize = 500;
+/// The member of a JSON object that names its Protobuf message.
+pub(crate) const TYPE_KEY: &str = "@type";
 
 /// A parsed schema of one format. `message` is the path of a Protobuf message in its file; the other formats ignore it.
 pub(crate) trait Codec: Any + Send + Sync {
     /// Finds the faults that do not hinder a reader. Registries have such schemas, so only new ones are checked.
     fn check(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Finds the names that readers accept, but that must not be registered.
+    fn check_names(&self) -> Result<()> {
         Ok(())
     }
 
@@ -79,4 +87,62 @@ pub(crate) fn json_object<'a>(members: impl IntoIterator<Item = (&'a str, String
     let members: Vec<_> =
         members.into_iter().map(|(name, json)| format!("{}:{json}", Value::from(name))).collect();
     format!("{{{}}}", members.join(","))
+}
+
+pub(crate) fn mismatch(expected: &str, value: &Value) -> Error {
+    let found = match value {
+        Value::Array(_) => "an array".to_owned(),
+        Value::Object(_) => "an object".to_owned(),
+        Value::String(text) => format!("\"{text:.60}\""),
+        other => other.to_string(),
+    };
+    Error::invalid_record(format_args!("expected {expected}, found {found}"))
+}
+
+/// Returns the float that is nearest to a JSON number, or `None` if the number is out of range.
+pub(crate) fn narrow_float(wide: f64) -> Option<f32> {
+    // Rounding twice goes wrong if the double lies exactly between two floats, as that of 7.038531e-26 does. Then its digits decide.
+    let is_halfway = wide.to_bits().trailing_zeros() == f64::MANTISSA_DIGITS - f32::MANTISSA_DIGITS - 1;
+    let narrow = if is_halfway { wide.to_string().parse().ok()? } else { wide as f32 };
+    (narrow.is_finite() == wide.is_finite()).then_some(narrow)
+}
+
+/// Appends compact JSON, up to the [`output_limit`] of its input.
+pub(crate) struct JsonOutput<'a> {
+    pub(crate) out: &'a mut Vec<u8>,
+    limit: usize,
+}
+
+impl<'a> JsonOutput<'a> {
+    pub(crate) fn new(out: &'a mut Vec<u8>, input_bytes: usize) -> Self {
+        Self { limit: out.len() + output_limit(input_bytes), out }
+    }
+
+    pub(crate) fn value(&mut self, value: impl Serialize) -> Result<()> {
+        if self.out.len() > self.limit {
+            return Err(too_large());
+        }
+        serde_json::to_writer(&mut *self.out, &value).map_err(Error::invalid_record)
+    }
+
+    pub(crate) fn float(&mut self, number: impl Into<f64> + Serialize + Copy) -> Result<()> {
+        match number.into() {
+            f64::INFINITY => self.value("Infinity"),
+            f64::NEG_INFINITY => self.value("-Infinity"),
+            wide if wide.is_nan() => self.value("NaN"),
+            _ => self.value(number),
+        }
+    }
+
+    /// Begins a member of the open object.
+    pub(crate) fn key(&mut self, name: &str) -> Result<()> {
+        self.out.extend((self.out.last() != Some(&b'{')).then_some(b','));
+        self.value(name).map(|()| self.out.push(b':'))
+    }
+
+    /// The discarded bytes still count against the limit, so that it also bounds the time of repeated attempts.
+    pub(crate) fn discard_from(&mut self, start: usize) {
+        self.limit = self.limit.saturating_sub(self.out.len() - start);
+        self.out.truncate(start);
+    }
 }

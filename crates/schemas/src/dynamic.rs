@@ -1,11 +1,14 @@
 //! Reads and writes records of all formats as JSON, for tools that do not know the types.
 //!
 //! Avro's unions have a wrapper only if needed, its logical types are text, and bytes are base64. Protobuf has its usual JSON form, but with the field
-//! names of the schema, with all fields that have no presence, and with 64-bit integers as numbers.
+//! names of the schema, with all fields that have no presence, and with 64-bit integers as numbers. A message that is not the first
+//! of its file has its name in the member `@type`, so that it is written as the same message again.
 
 use milena::ConsumerRecord;
 pub use milena::record::Part;
+use serde::Deserialize;
 
+use crate::codec::{TYPE_KEY, not_json};
 use crate::error::{Error, Result};
 use crate::parsed::ParsedSchema;
 use crate::registry::SchemaRegistry;
@@ -119,8 +122,19 @@ fn print_framed(
     out: &mut Vec<u8>,
 ) -> Result<(SchemaInfo, usize)> {
     let (info, unread) = match schema.format() {
-        Format::Protobuf => framed
-            .with_message(|own, payload| print(schema, message.map_or(own, Vec::as_slice), payload, out)),
+        Format::Protobuf => framed.with_message(|own, payload| {
+            let start = out.len();
+            let (info, unread) = print(schema, message.map_or(own, Vec::as_slice), payload, out)?;
+            if let Some(name) = &info.message
+                && message.is_none()
+                && !matches!(own, [] | [0])
+            {
+                let comma = if out[start..] == *b"{}" { "" } else { "," };
+                let name = serde_json::Value::from(name.as_str());
+                out.splice(start..=start, format!("{{\"{TYPE_KEY}\":{name}{comma}").into_bytes());
+            }
+            Ok((info, unread))
+        }),
         _ => print(schema, &[], framed.payload, out),
     }?;
     let id = if let SchemaId::Number(id) = framed.id { Some(id) } else { None };
@@ -142,12 +156,14 @@ fn whole((info, unread): (SchemaInfo, usize)) -> Result<SchemaInfo> {
 pub struct JsonEncoder {
     schema: ParsedSchema,
     message: Vec<i32>,
+    is_message_named: bool,
     id: Option<i32>,
     prefix: Vec<u8>,
 }
 
 impl JsonEncoder {
-    /// Creates an encoder for a version of a subject. For Protobuf, `message` selects one; the default is the first.
+    /// Creates an encoder for a version of a subject. For Protobuf, `message` selects one; the default is the one that
+    /// the JSON names in `@type`, or else the first.
     ///
     /// # Errors
     /// The registry has no such version, the schema has no such message, or it has rules.
@@ -185,9 +201,9 @@ impl JsonEncoder {
 
     fn new(schema: ParsedSchema, message: Option<&str>, id: Option<i32>) -> Result<Self> {
         schema.prepare_validation()?;
-        let message = schema.codec().find_message(message)?;
+        let (is_message_named, message) = (message.is_some(), schema.codec().find_message(message)?);
         let prefix = id.map(|id| SchemaId::Number(id).to_bytes(&message)).unwrap_or_default();
-        Ok(Self { schema, message, id, prefix })
+        Ok(Self { schema, message, is_message_named, id, prefix })
     }
 
     /// Returns the id that it writes.
@@ -205,9 +221,38 @@ impl JsonEncoder {
     /// # Errors
     /// The text is not JSON, or does not fit the schema. The error names the field.
     pub fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<()> {
-        let start = out.len();
-        out.extend(&self.prefix);
-        self.schema.codec().encode_json(&self.message, json, out).inspect_err(|_| out.truncate(start))
+        let (other, start) = (self.other_message(json)?, out.len());
+        match (&other, self.id) {
+            (Some(message), Some(id)) => out.extend(SchemaId::Number(id).to_bytes(message)),
+            _ => out.extend(&self.prefix),
+        }
+        let message = other.as_ref().unwrap_or(&self.message);
+        self.schema.codec().encode_json(message, json, out).inspect_err(|_| out.truncate(start))
+    }
+
+    /// Returns the Protobuf message that the JSON names, unless it is that of this encoder.
+    fn other_message(&self, json: &[u8]) -> Result<Option<Vec<i32>>> {
+        #[derive(Deserialize)]
+        struct Named {
+            #[serde(rename = "@type")]
+            name: Option<String>,
+        }
+        if self.schema.format() != Format::Protobuf || !json.trim_ascii_start().starts_with(b"{") {
+            return Ok(None);
+        }
+        let Named { name: Some(name) } = serde_json::from_slice(json).map_err(not_json)? else {
+            return Ok(None);
+        };
+        let message = self.schema.codec().find_message(Some(&name)).map_err(Error::invalid_record)?;
+        if message == self.message {
+            return Ok(None);
+        }
+        // Without a schema id, the bytes could not say which message they are.
+        if self.is_message_named || self.id.is_none() {
+            let own = self.schema.codec().record_name(&self.message).unwrap_or_default();
+            return Err(Error::invalid_record(format_args!("it is the message `{name}`, not `{own}`")));
+        }
+        Ok(Some(message))
     }
 
     /// Returns JSON with all fields, as a draft. It fits the schema, except for constraints of JSON Schema such as `pattern`.

@@ -143,3 +143,9 @@ impl serde::de::Error for Error {
         Self::invalid_record(text)
     }
 }
+
+impl serde::ser::Error for Error {
+    fn custom<T: Display>(text: T) -> Self {
+        Self::invalid_record(text)
+    }
+}

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 #[cfg(feature = "avro")]
@@ -71,18 +71,37 @@ impl ParsedSchema {
         Ok(Self(Arc::new(Parts { format, text: text.to_owned(), references: references.to_vec(), codec })))
     }
 
+    /// Checks the names against the rules for a new schema. Parsing accepts all names, because registries have such schemas.
+    ///
+    /// # Errors
+    /// A name in an Avro schema is not allowed by its specification, such as `my-db` or `größe`.
+    pub fn check_names(&self) -> Result<()> {
+        self.codec()
+            .check_names()
+            .map_err(|error| error.context(format_args!("invalid {} schema", self.format())))
+    }
+
     /// Reads an `.avsc`, `.proto` or `.json` file. The imports of a `.proto` file are searched in its folder. Blocks.
     ///
     /// # Errors
     /// A file cannot be read, or see [`parse`](Self::parse).
     pub fn from_file(path: &Path) -> Result<Self> {
+        Self::from_file_with_includes(path, &[])
+    }
+
+    /// Like [`from_file`](Self::from_file), but searches imports in these folders first, in their order, as `protoc -I` does.
+    ///
+    /// # Errors
+    /// The same as there. The error for a missing import lists the folders.
+    #[cfg_attr(not(feature = "protobuf"), expect(unused_variables, reason = "only Protobuf has imports"))]
+    pub fn from_file_with_includes(path: &Path, includes: &[PathBuf]) -> Result<Self> {
         let parse = || {
             let format = Format::of_path(path)
                 .ok_or_else(|| Error::config("the name must end in .avsc, .proto or .json"))?;
             let text = read(path)?;
             let references = match format {
                 #[cfg(feature = "protobuf")]
-                Format::Protobuf => read_imports(path.parent().unwrap_or(path), &text)?,
+                Format::Protobuf => read_imports(path, includes, &text)?,
                 _ => Vec::new(),
             };
             Self::parse(format, &text, &references)
@@ -225,8 +244,13 @@ fn read(path: &Path) -> Result<String> {
 
 /// Returns the direct and indirect imports, each after its own. `parse` reports a cycle.
 #[cfg(feature = "protobuf")]
-fn read_imports(folder: &Path, text: &str) -> Result<Vec<(String, String)>> {
-    fn add(folder: &Path, text: &str, seen: &mut Vec<String>, all: &mut Vec<(String, String)>) -> Result<()> {
+fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(String, String)>> {
+    fn add(
+        folders: &[&Path],
+        text: &str,
+        seen: &mut Vec<String>,
+        all: &mut Vec<(String, String)>,
+    ) -> Result<()> {
         for name in on_parser_thread(Format::Protobuf, || crate::protobuf::imports(text))? {
             if seen.contains(&name) {
                 continue;
@@ -237,17 +261,26 @@ fn read_imports(folder: &Path, text: &str) -> Result<Vec<(String, String)>> {
             }
             let in_import = |error: Error| error.context(format_args!("import `{name}`"));
             if !Path::new(&name).components().all(|part| matches!(part, std::path::Component::Normal(_))) {
-                return Err(in_import(Error::invalid_schema(
-                    "the path must stay in the folder of the schema",
-                )));
+                return Err(in_import(Error::invalid_schema("the path must be relative, and without `..`")));
             }
-            let text = read(&folder.join(&name)).map_err(in_import)?;
-            add(folder, &text, seen, all).map_err(in_import)?;
+            let Some(file) = folders.iter().map(|folder| folder.join(&name)).find(|file| file.exists())
+            else {
+                let folders = Vec::from_iter(folders.iter().map(|folder| format!("`{}`", folder.display())));
+                return Err(in_import(Error::config(format_args!(
+                    "not found in the include paths {}",
+                    folders.join(", ")
+                ))));
+            };
+            let text = read(&file).map_err(in_import)?;
+            add(folders, &text, seen, all).map_err(in_import)?;
             all.push((name, text));
             check_size("", all)?;
         }
         Ok(())
     }
+    let own_folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+    let mut folders = Vec::from_iter(includes.iter().map(PathBuf::as_path).chain([own_folder]));
+    folders.dedup();
     let mut all = Vec::new();
-    add(folder, text, &mut Vec::new(), &mut all).map(|()| all)
+    add(&folders, text, &mut Vec::new(), &mut all).map(|()| all)
 }

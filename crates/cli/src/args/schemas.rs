@@ -1,10 +1,10 @@
 //! The arguments of `milena schemas`, and the options for schemas of other commands.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::{Args, Subcommand, ValueEnum};
-use milena_schemas::{Format, Part, Version};
+use milena_schemas::{Format, ParsedSchema, Part, Version};
 
 use super::admin::AdminArgs;
 
@@ -22,6 +22,20 @@ pub(crate) struct RegistryUrl {
     pub(crate) schema_registry: Option<String>,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct IncludePaths {
+    /// Protobuf: a folder in which imports are searched, as with protoc. May be repeated. The folder of the file is searched last
+    #[arg(short = 'I', long, value_name = "DIR", default_value = ".", help_heading = "Schemas")]
+    proto_path: Vec<PathBuf>,
+}
+
+impl IncludePaths {
+    /// Reads a schema with its imports.
+    pub(crate) fn read(&self, file: &Path) -> milena_schemas::Result<ParsedSchema> {
+        ParsedSchema::from_file_with_includes(file, &self.proto_path)
+    }
+}
+
 /// The options that `consume` and `produce` share.
 #[derive(Debug, Args)]
 pub(crate) struct RecordSchemas {
@@ -33,6 +47,8 @@ pub(crate) struct RecordSchemas {
     /// The schema of the keys
     #[arg(long, value_name = "FILE", help_heading = "Schemas")]
     key_schema: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) includes: IncludePaths,
     /// Protobuf: the message of the values [default: the one that a record names, or the first of the file]
     #[arg(long, visible_alias = "message", value_name = "NAME", help_heading = "Schemas")]
     value_message: Option<String>,
@@ -168,9 +184,11 @@ pub(crate) struct SchemaFileArgs {
     #[arg(long)]
     pub(crate) format: Option<Format>,
     /// A registered schema that this one uses. NAME is Avro's full name, Protobuf's import path, or the $ref. May be repeated. Without this
-    /// option, `register` takes the imports of a .proto file from its folder, and registers them under their paths
+    /// option, `register` takes the imports of a .proto file from the folders of -I, and registers them under their paths
     #[arg(short, long = "reference", value_name = "NAME=SUBJECT[:VERSION]")]
     pub(crate) references: Vec<ReferenceArg>,
+    #[command(flatten)]
+    pub(crate) includes: IncludePaths,
     #[command(flatten)]
     pub(crate) common: SchemasArgs,
 }

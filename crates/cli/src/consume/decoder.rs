@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use milena::ConsumerRecord;
 use milena_schemas::dynamic::JsonDecoder;
-use milena_schemas::{ErrorKind, ParsedSchema, Part, SchemaRegistry};
+use milena_schemas::{ErrorKind, Part, SchemaRegistry};
 
 use crate::args::schemas::of_part;
 use crate::args::{ConsumeArgs, Global};
@@ -57,7 +57,7 @@ impl RecordDecoder {
             let name = of_part(part, "key", "value");
             let (decoder, registry) = match (schemas.file(part), schemas.message(part), &registry) {
                 (Some(file), message, _) => {
-                    (JsonDecoder::local(ParsedSchema::from_file(file)?, message).map_err(usage_error)?, None)
+                    (JsonDecoder::local(schemas.includes.read(file)?, message).map_err(usage_error)?, None)
                 }
                 (None, Some(_), _) => {
                     return Err(usage_error(format!("--{name}-message needs --{name}-schema")));

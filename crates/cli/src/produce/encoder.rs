@@ -91,7 +91,7 @@ async fn encoder(
     let name = of_part(part, "key", "value");
     let (named_subject, version, message) =
         (args.subjects.subject(part), args.subjects.version(part), args.schemas.message(part));
-    let local = args.schemas.file(part).map(|file| ParsedSchema::from_file(file)).transpose()?;
+    let local = args.schemas.file(part).map(|file| args.schemas.includes.read(file)).transpose()?;
     let Some(registry) = registry else {
         if named_subject.is_some() || version.is_some() || message.is_some() && local.is_none() {
             return Err(usage_error(format!(

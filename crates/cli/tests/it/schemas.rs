@@ -336,8 +336,42 @@ fn references_are_registered_and_used() {
     let shown = objects(&registry.ok("schemas show a-value --json"));
     assert_eq!(shown[0]["references"], json!([{"name": "Order", "subject": "order", "version": 1}]));
     registry.ok("schemas check p-value cart.proto -r order.proto=order.proto:1");
-    for (topic, options) in [("a", ""), ("p", " --message Cart")] {
+    for (topic, options, name) in [("a", "", ""), ("p", " --message Cart", r#""@type":"Cart","#)] {
         registry.run_with(&format!("produce -t {topic}{options}"), r#"{"order":{"n":5}}"#).ok();
-        assert_eq!(registry.ok(&format!("consume {topic} -e")), "{\"order\":{\"n\":5}}\n");
+        assert_eq!(registry.ok(&format!("consume {topic} -e")), format!("{{{name}\"order\":{{\"n\":5}}}}\n"));
     }
+}
+
+#[test]
+fn schemas_14_copied_refund_does_not_become_a_payment() {
+    let registry = Registry::start();
+    let events =
+        "syntax = 'proto3'; message OrderPaid { int32 n = 1; } message OrderRefunded { int32 n = 1; }";
+    registry.sandbox.file("events.proto", events);
+    for message in ["OrderPaid", "OrderRefunded"] {
+        registry
+            .run_with(&format!("produce t -p 0 --schema events.proto --message {message}"), r#"{"n":5}"#)
+            .ok();
+    }
+    for (copy, option) in [("records", " --json"), ("values", " -p 0")] {
+        let printed = registry.ok(&format!("consume t -e{option}"));
+        registry.run_with(&format!("produce {copy} --schema events.proto{option}"), printed).ok();
+        assert_eq!(registry.ok(&format!("consume {copy} -e --raw")), registry.ok("consume t -e --raw"));
+    }
+}
+
+#[test]
+fn schemas_15_imports_are_found_in_the_include_paths() {
+    let registry = Registry::start();
+    let root = registry.sandbox.file("item.proto", "message Item {}").with_file_name("");
+    for folder in ["shop/v1", "vendor/money"] {
+        fs::create_dir_all(root.join(folder)).unwrap();
+    }
+    registry.sandbox.file("vendor/money/price.proto", "message Price {}");
+    registry.sandbox.file("shop/v1/order.proto", "import 'item.proto'; message Order {}");
+    registry.sandbox.file("shop/v1/cart.proto", "import 'shop/v1/order.proto'; import 'money/price.proto';");
+    registry.ok("schemas register order shop/v1/order.proto");
+    let error = registry.run("schemas register cart shop/v1/cart.proto").stderr;
+    assert!(error.contains("`money/price.proto`: not found in the include paths `.`, `shop/v1`"), "{error}");
+    registry.ok("schemas register cart shop/v1/cart.proto -I . -I vendor");
 }

@@ -1,27 +1,31 @@
 //! [`Decoder`]: reads Avro into serde types.
 
-use serde::de::value::{SeqDeserializer, StrDeserializer, U64Deserializer};
+use std::ptr;
+
+use serde::de::value::{SeqDeserializer, StrDeserializer};
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 use serde::{Deserialize, forward_to_deserialize_any};
 
 use super::binary::Input;
-use super::nodes::{Field, Kind, Node, Nodes};
+use super::matching::{RustType, best};
+use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
+use super::variants;
 use crate::error::{Error, Result};
 
 pub(super) struct Decoder<'a, 'de> {
     nodes: &'a Nodes,
     node: &'a Node,
     input: &'a mut Input<'de>,
-    /// Within an `Option`: the index of `node` among the branches of its union that are not null, if there are several.
-    branch: Option<usize>,
+    /// The branches of the union from which the data has selected `node`. Empty outside of a union.
+    branches: &'a [NodeId],
 }
 
 impl<'a, 'de> Decoder<'a, 'de> {
     #[inline]
     pub(super) fn new(nodes: &'a Nodes, node: &'a Node, input: &'a mut Input<'de>) -> Self {
-        Self { nodes, node, input, branch: None }
+        Self { nodes, node, input, branches: &[] }
     }
 
     pub(super) fn skip(self) -> Result<()> {
@@ -30,11 +34,38 @@ impl<'a, 'de> Decoder<'a, 'de> {
 
     /// Continues with the branch that the data selects, if the type is a union.
     #[inline]
-    fn enter_union(&mut self) -> Result<Option<usize>> {
-        let Kind::Union(branches) = &self.node.kind else { return Ok(None) };
-        let (index, branch) = self.input.choice(branches)?;
-        self.node = &self.nodes[*branch];
-        Ok(Some(index))
+    fn enter_union(&mut self) -> Result<()> {
+        if let Kind::Union(branches) = &self.node.kind {
+            (self.node, self.branches) = (&self.nodes[*self.input.choice(branches)?.1], branches);
+        }
+        Ok(())
+    }
+
+    /// Fails if the union has several records, or several enums, and the Rust type does not stand for the one in the data.
+    ///
+    /// Their fields cannot tell: `Option<Paid>` would also read the branch `Failed`, and a variant `Event` both `a.Event` and `b.Event`.
+    fn check_branch(&self, rust: &RustType) -> Result<()> {
+        let mut rivals = self.branches.iter().filter(|id| self.nodes[**id].type_of() == self.node.type_of());
+        if !self.node.is_named() || rivals.nth(1).is_none() {
+            return Ok(());
+        }
+        match rust.find_branch(self.nodes, self.branches)? {
+            Some((_, node)) if ptr::eq(node, self.node) => Ok(()),
+            _ => Err(Error::invalid_record(format_args!(
+                "the data is {}, which does not match {rust}",
+                self.node.name
+            ))),
+        }
+    }
+
+    /// Like `enter_union`, for a Rust type with a name.
+    #[inline]
+    fn enter_named(&mut self, avro: Type, name: &'static str) -> Result<()> {
+        self.enter_union()?;
+        if self.branches.is_empty() {
+            return Ok(());
+        }
+        self.check_branch(&RustType { variant: None, name: Some(name), avro: Some(avro) })
     }
 
     #[inline]
@@ -87,13 +118,7 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
 
     #[inline]
     fn deserialize_option<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
-        let union = &self.node.kind;
-        if let (Some(index), Kind::Union(branches)) = (self.enter_union()?, union)
-            && branches.len() > 2
-        {
-            self.branch =
-                Some(branches[..index].iter().filter(|id| self.nodes[**id].kind != Kind::Null).count());
-        }
+        self.enter_union()?;
         if matches!(self.node.kind, Kind::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
@@ -112,48 +137,80 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value> {
+    #[inline]
+    fn deserialize_struct<V: Visitor<'de>>(
+        mut self,
+        name: &'static str,
+        _: &[&str],
+        visitor: V,
+    ) -> Result<V::Value> {
+        self.enter_named(Type::Record, name)?;
+        self.deserialize_any(visitor)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        mut self,
+        name: &'static str,
+        _: usize,
+        visitor: V,
+    ) -> Result<V::Value> {
+        self.enter_named(Type::Record, name)?;
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        mut self,
+        name: &'static str,
+        visitor: V,
+    ) -> Result<V::Value> {
+        self.enter_named(Type::Record, name)?;
         self.skip()?;
         visitor.visit_unit()
     }
 
-    /// `apache-avro` writes a newtype as a record with its name and one field.
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value> {
-        match &self.node.kind {
-            Kind::Record(fields) if fields.len() == 1 && self.node.simple_name() == name => {
-                self.fields(fields, |fields| visitor.visit_seq(fields))
-            }
-            _ => visitor.visit_newtype_struct(self),
-        }
-    }
-
-    /// A branch of a union selects the variant with the name of its type. If there is none, it selects by its index.
-    fn deserialize_enum<V: Visitor<'de>>(
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
         mut self,
-        _: &str,
-        variants: &'static [&'static str],
+        name: &'static str,
         visitor: V,
     ) -> Result<V::Value> {
-        let (nodes, outer) = (self.nodes, self.node);
-        // The Rust type may stand for an enum within the union, and not for the union. Then a position means nothing.
-        let has_symbols = |node: &Node| match (&node.kind, variants.first()) {
-            (Kind::Enum { symbols, .. }, Some(first)) => symbols.iter().any(|symbol| symbol == first),
-            _ => false,
-        };
-        let is_for_symbols = match &outer.kind {
-            Kind::Union(branches) => branches.iter().any(|id| has_symbols(&nodes[*id])),
-            _ => self.branch.is_some() && has_symbols(outer),
-        };
-        let index = self.enter_union()?.or(self.branch.take()).filter(|_| !is_for_symbols);
-        let name = variants.iter().copied().find(|name| name.eq_ignore_ascii_case(self.node.simple_name()));
-        if let (Kind::Enum { symbols, .. }, None) = (&self.node.kind, index) {
+        self.enter_union()?;
+        if self.node.is_newtype(name) {
+            return self.deserialize_tuple_struct(name, 1, visitor);
+        }
+        visitor.visit_newtype_struct(self)
+    }
+
+    /// The variants of a Rust enum stand for the branches of a union, or for the symbols of an Avro enum.
+    fn deserialize_enum<V: Visitor<'de>>(
+        mut self,
+        name: &'static str,
+        names: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value> {
+        // The most common case needs no look at the content of the variants.
+        if let (Kind::Enum { symbols, default: None }, []) = (&self.node.kind, self.branches)
+            && !names.contains(&self.node.simple_name.as_str())
+        {
             return visitor.visit_enum(StrDeserializer::new(self.input.choice(symbols)?.1));
         }
-        visitor.visit_enum(Branch { decoder: self, name, index })
+        self.enter_union()?;
+        let (node, (rust_enum, visitor)) = (self.node, variants::inspect(names, visitor)?);
+        let fits =
+            rust_enum.variants.iter().map(|rust| (rust, rust.read_fit(node, self.nodes, self.branches)));
+        if let Some(rust) = best(&node.name, fits)? {
+            self.check_branch(rust)?;
+            let name = rust.variant.unwrap_or_default();
+            return visitor.visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
+        }
+        // The visitor either has a variant for all unknown names, or returns an error that lists its variants.
+        let Kind::Enum { symbols, default } = &node.kind else {
+            return visitor.visit_enum(Branch { decoder: self, name: &node.name });
+        };
+        self.enter_named(Type::Enum, name)?;
+        let symbol = self.input.choice(symbols)?.1.as_str();
+        let is_unknown = !names.contains(&symbol) && rust_enum.has_catch_all == Some(false);
+        let default = default.as_deref().filter(|default| is_unknown && names.contains(default));
+        visitor.visit_enum(StrDeserializer::new(default.unwrap_or(symbol)))
     }
 
     /// Types such as `Uuid` choose between text and bytes with this.
@@ -162,7 +219,7 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit map struct identifier ignored_any
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit map identifier ignored_any
     }
 }
 
@@ -247,8 +304,7 @@ impl<'de> MapAccess<'de> for Items<'_, 'de> {
 /// The branch of a union, as the variant of an enum.
 struct Branch<'a, 'de> {
     decoder: Decoder<'a, 'de>,
-    name: Option<&'static str>,
-    index: Option<usize>,
+    name: &'a str,
 }
 
 impl<'de> EnumAccess<'de> for Branch<'_, 'de> {
@@ -256,13 +312,7 @@ impl<'de> EnumAccess<'de> for Branch<'_, 'de> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self)> {
-        let variant = match (self.name, self.index) {
-            (None, Some(index)) => seed.deserialize(U64Deserializer::<Error>::new(index as u64)),
-            (name, _) => {
-                seed.deserialize(StrDeserializer::new(name.unwrap_or(self.decoder.node.simple_name())))
-            }
-        };
-        Ok((variant?, self))
+        Ok((seed.deserialize(StrDeserializer::<Error>::new(self.name))?, self))
     }
 }
 
@@ -270,10 +320,8 @@ impl<'de> VariantAccess<'de> for Branch<'_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<()> {
-        match &self.decoder.node.kind {
-            Kind::Record(fields) if fields.is_empty() => Ok(()),
-            _ => <()>::deserialize(self.decoder),
-        }
+        // A name tells the program what has happened. A string or a number would only be lost.
+        if self.decoder.node.is_named() { self.decoder.skip() } else { <()>::deserialize(self.decoder) }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {

@@ -1,108 +1,123 @@
-//! Converts between Avro and plain JSON: only ambiguous unions have a wrapper, logical types are text, and other bytes are base64.
+//! Converts between Avro and plain JSON: logical types are text, and other bytes are base64.
+//!
+//! The value of a union is printed plain if the [`Encoder`] gives that JSON the same branch again, and else as `{"NAME": value}`. For
+//! example, `5` in `["int", "long"]` is an int, so the long 5 is printed as `{"long": 5}`, while the long 5000000000 needs no name.
 
 use std::borrow::Cow;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::binary::{Input, write_bytes, write_count, write_long};
 use super::logical::Logical;
-use super::nodes::{Field, Kind, Node, NodeId, Nodes};
-use crate::codec::{DEPTH_MAX, json_object, output_limit, too_deep, too_large};
+use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
+use crate::codec::{
+    DEPTH_MAX, JsonOutput, json_object, mismatch, narrow_float, output_limit, too_deep, too_large,
+};
 use crate::error::{Error, Result};
 
+/// In a larger union, the printer names a branch without trying the others, which bounds its time for each value.
+const TRIED_BRANCHES_MAX: usize = 16;
+
 pub(super) fn print(nodes: &Nodes, input: &mut Input<'_>, out: &mut Vec<u8>) -> Result<()> {
-    let limit = out.len() + output_limit(input.rest.len());
-    Printer { nodes, out, limit }.print(nodes.root(), input)
+    Printer { nodes, json: JsonOutput::new(out, input.rest.len()) }.print(nodes.root(), input)
 }
 
 struct Printer<'a> {
     nodes: &'a Nodes,
-    out: &'a mut Vec<u8>,
-    limit: usize,
+    json: JsonOutput<'a>,
 }
 
 impl Printer<'_> {
     fn print(&mut self, node: &Node, input: &mut Input<'_>) -> Result<()> {
         let nodes = self.nodes;
         match &node.kind {
-            Kind::Null => self.scalar(()),
-            Kind::Boolean => self.scalar(input.boolean()?),
+            Kind::Null => self.json.value(()),
+            Kind::Boolean => self.json.value(input.boolean()?),
             Kind::Int => self.integer(node, input.int()?.into()),
             Kind::Long => self.integer(node, input.long()?),
-            Kind::Float => input.float().and_then(|number| self.float(number)),
-            Kind::Double => input.double().and_then(|number| self.float(number)),
+            Kind::Float => input.float().and_then(|number| self.json.float(number)),
+            Kind::Double => input.double().and_then(|number| self.json.float(number)),
             Kind::Bytes => self.bytes(node, input.bytes()?),
             Kind::Fixed(size) => self.bytes(node, input.fixed(*size)?),
-            Kind::String => self.scalar(input.string()?),
-            Kind::Enum { symbols, .. } => self.scalar(input.choice(symbols)?.1),
+            Kind::String => self.json.value(input.string()?),
+            Kind::Enum { symbols, .. } => self.json.value(input.choice(symbols)?.1),
             Kind::Union(branches) => {
-                let id = *input.choice(branches)?.1;
-                if node.is_ambiguous && (nodes[id].is_base64() || matches!(nodes[id].kind, Kind::Record(_))) {
-                    self.between(*b"{}", |this| this.member(0, &nodes[id].name, id, input))
+                let (index, id) = input.choice(branches)?;
+                if self.needs_name(branches, index, *input)? {
+                    self.between(*b"{}", |this| this.member(&nodes[*id].name, *id, input))
                 } else {
-                    self.print(&nodes[id], input)
+                    self.print(&nodes[*id], input)
                 }
             }
             Kind::Array(item) => self.between(*b"[]", |this| {
                 input.items(|input, index| {
-                    this.out.extend((index > 0).then_some(b','));
+                    this.json.out.extend((index > 0).then_some(b','));
                     this.print(&nodes[*item], input).map_err(|error| error.in_item(index))
                 })
             }),
-            Kind::Map(value) => self.between(*b"{}", |this| {
-                input.items(|input, index| this.member(index, input.string()?, *value, input))
-            }),
+            Kind::Map(value) => self
+                .between(*b"{}", |this| input.items(|input, _| this.member(input.string()?, *value, input))),
             Kind::Record(fields) => self.between(*b"{}", |this| {
                 input.nested(fields.len(), |input| {
-                    let mut fields = fields.iter().enumerate();
-                    fields.try_for_each(|(index, field)| this.member(index, &field.name, field.node, input))
+                    fields.iter().try_for_each(|field| this.member(&field.name, field.node, input))
                 })
             }),
         }
     }
 
     fn between(&mut self, [open, close]: [u8; 2], print: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
-        self.out.push(open);
-        print(self).map(|()| self.out.push(close))
+        self.json.out.push(open);
+        print(self).map(|()| self.json.out.push(close))
     }
 
-    fn member(&mut self, index: usize, name: &str, node: NodeId, input: &mut Input<'_>) -> Result<()> {
-        self.out.extend((index > 0).then_some(b','));
-        self.scalar(name)?;
-        self.out.push(b':');
+    /// Whether the plain JSON of the value at `input` could be taken for another branch, or for the name of one.
+    fn needs_name(&mut self, branches: &[NodeId], index: usize, mut input: Input<'_>) -> Result<bool> {
+        let (nodes, node) = (self.nodes, &self.nodes[branches[index]]);
+        let all = || branches.iter().map(|id| &nodes[*id]);
+        let is_name = |key: &str| all().any(|branch| branch.name == key);
+        let is_object = |node: &&Node| matches!(node.kind, Kind::Record(_) | Kind::Map(_));
+        Ok(match &node.kind {
+            Kind::Null | Kind::Boolean | Kind::String | Kind::Array(_) => false,
+            Kind::Record(_) | Kind::Map(_) if all().filter(is_object).nth(1).is_some() => true,
+            Kind::Record(fields) => matches!(&fields[..], [field] if is_name(&field.name)),
+            Kind::Map(_) => input.block()? > 0 && is_name(input.string()?),
+            _ if !has_choice(nodes, branches) => false,
+            _ if branches.len() > TRIED_BRANCHES_MAX => true,
+            _ => {
+                let start = self.json.out.len();
+                self.print(node, &mut input)?;
+                let out = &mut *self.json.out;
+                let plain = serde_json::from_slice(&out[start..]).map_err(Error::invalid_record)?;
+                let chosen = Encoder::new(nodes, 0, out).encode_union(branches, &plain, out);
+                out.truncate(start);
+                chosen.ok() != Some(index)
+            }
+        })
+    }
+
+    fn member(&mut self, name: &str, node: NodeId, input: &mut Input<'_>) -> Result<()> {
+        self.json.key(name)?;
         self.print(&self.nodes[node], input).map_err(|error| error.in_field(name))
-    }
-
-    fn scalar(&mut self, value: impl Serialize) -> Result<()> {
-        if self.out.len() > self.limit {
-            return Err(too_large());
-        }
-        serde_json::to_writer(&mut *self.out, &value).map_err(Error::invalid_record)
     }
 
     fn integer(&mut self, node: &Node, number: i64) -> Result<()> {
         match node.logical.and_then(|logical| logical.print_number(number)) {
-            Some(text) => self.scalar(text),
-            None => self.scalar(number),
-        }
-    }
-
-    fn float(&mut self, number: impl Into<f64> + Serialize + Copy) -> Result<()> {
-        match number.into() {
-            f64::INFINITY => self.scalar("Infinity"),
-            f64::NEG_INFINITY => self.scalar("-Infinity"),
-            wide if wide.is_nan() => self.scalar("NaN"),
-            _ => self.scalar(number),
+            Some(text) => self.json.value(text),
+            None => self.json.value(number),
         }
     }
 
     fn bytes(&mut self, node: &Node, bytes: &[u8]) -> Result<()> {
-        let Some(logical) = node.logical else { return self.scalar(BASE64_STANDARD.encode(bytes)) };
+        let Some(logical) = node.logical else { return self.json.value(BASE64_STANDARD.encode(bytes)) };
         let invalid = || Error::invalid_record(format_args!("the bytes are no valid {logical:?}"));
-        self.scalar(logical.print_bytes(bytes).ok_or_else(invalid)?)
+        self.json.value(logical.print_bytes(bytes).ok_or_else(invalid)?)
     }
+}
+
+/// Whether a union has several branches besides null.
+fn has_choice(nodes: &Nodes, branches: &[NodeId]) -> bool {
+    branches.iter().filter(|id| nodes[**id].type_of() != Type::Null).nth(1).is_some()
 }
 
 /// Writes JSON as Avro.
@@ -125,6 +140,13 @@ impl<'a> Encoder<'a> {
             depth: 0,
             steps_left,
             limit: out.len() + output_limit(json_bytes),
+        }
+    }
+
+    pub(super) fn encode_missing(&mut self, field: &Field, out: &mut Vec<u8>) -> Result<()> {
+        match &field.default {
+            Some(default) => self.encode_default(&self.nodes[field.node], default, out),
+            None => Err(Error::invalid_record("it is missing, and has no default")),
         }
     }
 
@@ -153,7 +175,7 @@ impl<'a> Encoder<'a> {
     fn encode_value(&mut self, node: &Node, value: &Value, out: &mut Vec<u8>) -> Result<()> {
         let nodes = self.nodes;
         match (&node.kind, value) {
-            (Kind::Union(branches), _) => return self.encode_union(branches, value, out),
+            (Kind::Union(branches), _) => return self.encode_union(branches, value, out).map(drop),
             (Kind::Record(fields), Value::Object(members)) => {
                 return self.encode_record(fields, members, out);
             }
@@ -200,10 +222,7 @@ impl<'a> Encoder<'a> {
             Kind::Boolean => out.push(value.as_bool()?.into()),
             Kind::Int => write_long(i32::try_from(integer()?).ok()?.into(), out),
             Kind::Long => write_long(integer()?, out),
-            Kind::Float => {
-                let wide = float().filter(|wide| (*wide as f32).is_finite() == wide.is_finite())?;
-                out.extend((wide as f32).to_le_bytes());
-            }
+            Kind::Float => out.extend(narrow_float(float()?)?.to_le_bytes()),
             Kind::Double => out.extend(float()?.to_le_bytes()),
             Kind::Bytes => write_bytes(&bytes(None)?, out),
             Kind::Fixed(size) => out.extend(bytes(Some(*size)).filter(|bytes| bytes.len() == *size)?),
@@ -232,56 +251,88 @@ impl<'a> Encoder<'a> {
                 .in_field(unknown.map_or("", String::as_str)));
         }
         for field in fields {
-            let result = match (members.get(&field.name), &field.default) {
-                (Some(value), _) => self.encode(&nodes[field.node], value, out),
-                (None, Some(default)) => self.encode_default(&nodes[field.node], default, out),
-                (None, None) => Err(Error::invalid_record("it is missing, and has no default")),
+            let result = match members.get(&field.name) {
+                Some(value) => self.encode(&nodes[field.node], value, out),
+                None => self.encode_missing(field, out),
             };
             result.map_err(|error| error.in_field(&field.name))?;
         }
         Ok(())
     }
 
-    /// Takes the first branch that fits. `{"NAME": value}`, as in Avro's own JSON encoding, selects a branch by the name of its type.
-    fn encode_union(&mut self, branches: &[NodeId], value: &Value, out: &mut Vec<u8>) -> Result<()> {
-        let (nodes, start, is_in_default) = (self.nodes, out.len(), self.is_in_default);
-        // Text is seldom meant as base64, a float would round a number, and a map would take each record.
-        let rank = |node: &Node| match node.kind {
-            _ if is_in_default => 0,
-            Kind::Double | Kind::String | Kind::Map(_) => 1,
-            Kind::Float | Kind::Bytes | Kind::Fixed(_) if node.logical.is_none() => 2,
-            Kind::Bytes | Kind::Fixed(_) if value.is_number() => 2,
-            _ => 0,
-        };
+    /// Writes the branch that the value names, or else the most natural one that fits, and returns its index.
+    fn encode_union(&mut self, branches: &[NodeId], value: &Value, out: &mut Vec<u8>) -> Result<usize> {
+        let (nodes, start) = (self.nodes, out.len());
         let all = || branches.iter().map(|id| &nodes[*id]).enumerate();
-        let plain = (0..3)
-            .flat_map(|turn| all().filter(move |(_, node)| rank(node) == turn).map(|branch| (branch, value)));
-        let wrapper = value.as_object().filter(|members| members.len() == 1);
-        let wrapped = all().filter_map(|branch| Some((branch, wrapper?.get(&branch.1.name)?)));
+        let wrapper = value.as_object().filter(|members| members.len() == 1 && !self.is_in_default);
+        let named = all()
+            .filter_map(|(index, node)| Some((index, node, wrapper?.get(&node.name)?, Preference::Named)));
+        let plain =
+            all().filter_map(|(index, node)| Some((index, node, value, Preference::of(node, value)?)));
         self.steps_left = self.steps_left.saturating_sub(branches.len() / 8);
-        let mut inner_error = None;
-        // A map would take each wrapper.
-        let has_map = all().any(|(_, node)| matches!(node.kind, Kind::Map(_)));
-        let (first, last) = if has_map { (Some(wrapped), None) } else { (None, Some(wrapped)) };
-        for ((index, node), value) in
-            first.into_iter().flatten().chain(plain).chain(last.into_iter().flatten())
-        {
-            // Saves the text of an error for the most common union.
-            if (node.kind == Kind::Null) != value.is_null() {
+        let (mut chosen, mut rival, mut inner_error) = (None, None, None);
+        for (index, node, value, preference) in named.chain(plain) {
+            // By the specification, a default has the first branch that fits.
+            if chosen.is_some_and(|(_, best)| best < preference || self.is_in_default) {
                 continue;
             }
+            let end = out.len();
             write_count(index, out);
             match self.encode(node, value, out) {
-                Ok(()) => return Ok(()),
+                Ok(()) => {
+                    out.drain(start..end);
+                    rival = chosen.replace((index, preference)).filter(|(_, earlier)| *earlier == preference);
+                    continue;
+                }
                 Err(error) if self.steps_left == 0 => return Err(error),
                 Err(error) if error.has_field() => inner_error = inner_error.or(Some(error)),
                 Err(_) => {}
             }
-            out.truncate(start);
+            out.truncate(end);
         }
-        Err(inner_error.unwrap_or_else(|| {
-            mismatch(&all().take(20).map(|(_, node)| describe(node)).collect::<Vec<_>>().join(" or "), value)
-        }))
+        match (chosen, rival) {
+            (Some((index, _)), None) => Ok(index),
+            (Some((second, _)), Some((first, _))) => {
+                let [first, second] = [first, second].map(|index| &nodes[branches[index]].name);
+                Err(Error::invalid_record(format_args!(
+                    "the value fits both {first} and {second}: name its branch, as in {{\"{first}\": ...}}"
+                )))
+            }
+            (None, _) => Err(inner_error.unwrap_or_else(|| {
+                mismatch(&Vec::from_iter(all().take(20).map(|(_, node)| describe(node))).join(" or "), value)
+            })),
+        }
+    }
+}
+
+/// How naturally a branch takes a JSON value, from the best to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Preference {
+    /// The value is `{"NAME": value}`, as in Avro's own JSON encoding.
+    Named,
+    /// JSON has this type itself. The order of [`Type`] puts an int before a long, a double before a float, and a record before a map.
+    Direct(Type),
+    /// A text that is a symbol, a date, a decimal or NaN.
+    Parsed,
+    /// Text is seldom meant as base64, nor a number as a decimal.
+    Bytes,
+}
+
+impl Preference {
+    /// Returns `None` if the branch takes no JSON of this type.
+    fn of(node: &Node, value: &Value) -> Option<Self> {
+        match (node.type_of(), value) {
+            (Type::Null, Value::Null)
+            | (Type::Boolean, Value::Bool(_))
+            | (Type::Int | Type::Long | Type::Float | Type::Double, Value::Number(_))
+            | (Type::String, Value::String(_))
+            | (Type::Array, Value::Array(_))
+            | (Type::Record | Type::Map, Value::Object(_)) => Some(Self::Direct(node.type_of())),
+            (Type::Enum | Type::Float | Type::Double, Value::String(_)) => Some(Self::Parsed),
+            (_, Value::String(_)) if node.logical.is_some() => Some(Self::Parsed),
+            (Type::Bytes | Type::Fixed, Value::String(_) | Value::Number(_)) => Some(Self::Bytes),
+            _ => None,
+        }
     }
 }
 
@@ -299,16 +350,6 @@ fn describe(node: &Node) -> Cow<'_, str> {
         (Kind::Fixed(size), _) => format!("{size} bytes in base64").into(),
         _ => node.name.as_str().into(),
     }
-}
-
-fn mismatch(expected: &str, value: &Value) -> Error {
-    let found = match value {
-        Value::Array(_) => "an array".to_owned(),
-        Value::Object(_) => "an object".to_owned(),
-        Value::String(text) => format!("\"{text:.60}\""),
-        other => other.to_string(),
-    };
-    Error::invalid_record(format_args!("expected {expected}, found {found}"))
 }
 
 pub(super) fn check_defaults(nodes: &Nodes) -> Result<()> {
@@ -355,13 +396,21 @@ fn example_of<'a>(
         Kind::Fixed(size) => {
             (*size <= 1_024).then(|| format!("\"{}\"", BASE64_STANDARD.encode(vec![0; *size])))
         }
-        Kind::Enum { symbols, .. } => symbols.first().map(|symbol| format!("\"{symbol}\"")),
+        Kind::Enum { symbols, .. } => symbols.first().map(|symbol| Value::from(symbol.as_str()).to_string()),
         Kind::Array(item) => Some(format!("[{}]", inner(*item).unwrap_or_default())),
         Kind::Map(value) => Some(json_object(inner(*value).map(|json| ("key", json)))),
         Kind::Union(branches) => {
             let is_null = |id: &NodeId| nodes[*id].kind == Kind::Null;
             let null = || branches.iter().any(is_null).then(|| "null".to_owned());
-            branches.iter().copied().filter(|id| !is_null(id)).find_map(inner).or_else(null)
+            match branches
+                .iter()
+                .filter(|id| !is_null(id))
+                .find_map(|id| Some((&*nodes[*id].name, inner(*id)?)))
+            {
+                Some(named) if has_choice(nodes, branches) => Some(json_object([named])),
+                Some((_, json)) => Some(json),
+                None => null(),
+            }
         }
         Kind::Record(fields) => {
             let members = fields.iter().map(|field| Some((field.name.as_str(), inner(field.node)?)));

@@ -1,16 +1,19 @@
 //! [`Logical`]: Avro's logical types as readable text.
 
-use apache_avro::Uuid;
+use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
-use jiff::tz::Offset;
-use jiff::{SignedDuration, Timestamp};
+use jiff::fmt::temporal::Pieces;
 use num_bigint::BigInt;
+use serde_json::Value;
+use uuid::Uuid;
 
-use super::binary::{Input, write_bytes, write_count};
+use super::binary::{Input, write_bytes, write_long};
+use super::nodes::Kind;
 
 /// The conversion of a decimal needs quadratic time.
 const DECIMAL_BYTES_MAX: usize = 512;
-pub(super) const SCALE_MAX: usize = 1_000;
+const SCALE_MAX: usize = 1_000;
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const DAY_NANOS: i64 = 86_400_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +37,31 @@ pub(super) enum Logical {
 }
 
 impl Logical {
+    /// Returns the logical type of a schema. By the specification, an unknown or invalid one is ignored.
+    pub(super) fn of(schema: &Value, kind: &Kind) -> Option<Self> {
+        let name = schema["logicalType"].as_str()?;
+        let timestamp = |unit_nanos| Self::Timestamp { unit_nanos, is_local: name.starts_with("local-") };
+        Some(match (name, kind) {
+            ("date", Kind::Int) => Self::Date,
+            ("time-millis", Kind::Int) => Self::Time { unit_nanos: 1_000_000 },
+            ("time-micros", Kind::Long) => Self::Time { unit_nanos: 1_000 },
+            ("timestamp-millis" | "local-timestamp-millis", Kind::Long) => timestamp(1_000_000),
+            ("timestamp-micros" | "local-timestamp-micros", Kind::Long) => timestamp(1_000),
+            ("timestamp-nanos" | "local-timestamp-nanos", Kind::Long) => timestamp(1),
+            ("decimal", Kind::Bytes | Kind::Fixed(_)) => {
+                let number = |value: &Value| usize::try_from(value.as_u64()?).ok();
+                let (precision, scale) =
+                    (number(&schema["precision"])?, schema.get("scale").map_or(Some(0), number)?);
+                (precision > 0 && scale <= precision.min(SCALE_MAX))
+                    .then_some(Self::Decimal { precision, scale })?
+            }
+            ("big-decimal", Kind::Bytes) => Self::BigDecimal,
+            ("uuid", Kind::Fixed(16)) => Self::Uuid,
+            ("duration", Kind::Fixed(12)) => Self::Duration,
+            _ => return None,
+        })
+    }
+
     pub(super) fn has_meaning_of(self, other: Self) -> bool {
         match (self, other) {
             (Self::Decimal { scale, .. }, Self::Decimal { scale: other, .. }) => scale == other,
@@ -64,13 +92,13 @@ impl Logical {
     /// Returns `None` for a number outside the calendar.
     pub(super) fn print_number(self, number: i64) -> Option<String> {
         let nanos = i128::from(number) * self.unit_nanos();
-        let calendar = Timestamp::MIN.as_nanosecond()..=Timestamp::MAX.as_nanosecond();
-        let instant = calendar.contains(&nanos).then(|| Timestamp::from_nanosecond(nanos))?.ok()?;
-        let civil = Offset::UTC.to_datetime(instant);
+        // The library's `Timestamp` ends a day before 9999-12-31, which databases use for "no end". Its civil types reach that day.
+        let seconds = i64::try_from(nanos / 1_000_000_000).ok()?;
+        let civil = EPOCH.checked_add(SignedDuration::new(seconds, (nanos % 1_000_000_000) as i32)).ok()?;
         match self {
             Self::Date => Some(civil.date().to_string()),
             Self::Time { .. } if (0..DAY_NANOS.into()).contains(&nanos) => Some(civil.time().to_string()),
-            Self::Timestamp { is_local: false, .. } => Some(instant.to_string()),
+            Self::Timestamp { is_local: false, .. } => Some(format!("{civil}Z")),
             Self::Timestamp { is_local: true, .. } => Some(civil.to_string()),
             _ => None,
         }
@@ -78,7 +106,7 @@ impl Logical {
 
     /// Returns `None` also if the text is more precise than the type.
     pub(super) fn parse_number(self, text: &str) -> Option<i64> {
-        let since_epoch = |civil: DateTime| civil.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0));
+        let since_epoch = |civil: DateTime| civil.duration_since(EPOCH);
         // The library's parsers would drop the parts that their type lacks: an offset, a date or a time.
         let is_clock = |text: &str| {
             text.contains(':') && text.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte))
@@ -90,7 +118,11 @@ impl Logical {
             Self::Time { .. } if is_clock(text) => {
                 text.parse::<Time>().ok()?.duration_since(Time::midnight())
             }
-            Self::Timestamp { is_local: false, .. } => text.parse::<Timestamp>().ok()?.as_duration(),
+            Self::Timestamp { is_local: false, .. } => {
+                let pieces = Pieces::parse(text).ok()?;
+                let offset = SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into());
+                since_epoch(pieces.date().to_datetime(pieces.time()?)) - offset
+            }
             Self::Timestamp { is_local: true, .. } if is_clock(text.split_once(['T', ' '])?.1) => {
                 since_epoch(text.parse().ok()?)
             }
@@ -107,11 +139,9 @@ impl Logical {
             Self::BigDecimal => {
                 let mut input = Input::new(bytes, false);
                 let (unscaled, scale) = (input.bytes().ok()?, input.int().ok()?);
-                let size = usize::try_from(scale.unsigned_abs()).ok().filter(|size| *size <= SCALE_MAX)?;
-                if scale < 0 {
-                    Some(print_decimal(unscaled, 0)? + &"0".repeat(size))
-                } else {
-                    print_decimal(unscaled, size)
+                match usize::try_from(scale) {
+                    Ok(scale @ ..=SCALE_MAX) => print_decimal(unscaled, scale),
+                    _ => Some(format!("{}E{:+}", print_decimal(unscaled, 0)?, -i64::from(scale))),
                 }
             }
             Self::Uuid => Uuid::from_slice(bytes).ok().map(|uuid| uuid.to_string()),
@@ -138,10 +168,11 @@ impl Logical {
                 Some([vec![sign; padding], bytes].concat())
             }
             Self::BigDecimal => {
+                let (text, exponent) = text.split_once('E').unwrap_or((text, "0"));
                 let (scale, mut out) =
                     (text.split_once('.').map_or(0, |(_, fraction)| fraction.len()), Vec::new());
                 write_bytes(&parse_decimal(text, scale)?.to_signed_bytes_be(), &mut out);
-                write_count(scale, &mut out);
+                write_long(i32::try_from(scale).ok()?.checked_sub(exponent.parse().ok()?)?.into(), &mut out);
                 Some(out)
             }
             Self::Uuid => Uuid::try_parse(text).ok().map(|uuid| uuid.as_bytes().to_vec()),

@@ -1,20 +1,48 @@
 //! [`Nodes`]: the types of a schema as a table, so that a reader looks up no names.
 
-use std::collections::HashMap;
 use std::ops::Index;
 
-use apache_avro::Schema;
-use apache_avro::schema::{DecimalSchema, InnerDecimalSchema, Name, UuidSchema};
 use serde_json::Value;
 
-use super::logical::{Logical, SCALE_MAX};
-use crate::error::{Error, Result};
+use super::logical::Logical;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct NodeId(usize);
+pub(crate) struct NodeId(pub(crate) usize);
+
+/// A [`Kind`] without its content. Where a value fits several types, the earlier one is preferred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Type {
+    Null,
+    Boolean,
+    Int,
+    Long,
+    Double,
+    Float,
+    String,
+    Bytes,
+    Fixed,
+    Enum,
+    Array,
+    Record,
+    Map,
+    Union,
+}
+
+impl Type {
+    pub(crate) fn is_promotable_to(self, to: Self) -> bool {
+        matches!(
+            (self, to),
+            (Self::Int, Self::Long)
+                | (Self::Int | Self::Long, Self::Float)
+                | (Self::Int | Self::Long | Self::Float, Self::Double)
+                | (Self::String, Self::Bytes)
+                | (Self::Bytes, Self::String)
+        )
+    }
+}
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Null,
     Boolean,
     Int,
@@ -32,38 +60,67 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) struct Field {
-    pub(super) name: String,
-    pub(super) aliases: Vec<String>,
-    pub(super) node: NodeId,
-    pub(super) default: Option<Value>,
+pub(crate) struct Field {
+    pub(crate) name: String,
+    pub(crate) aliases: Vec<String>,
+    pub(crate) node: NodeId,
+    pub(crate) default: Option<Value>,
+}
+
+impl Field {
+    /// Returns the index of the field with this name, or else with this alias.
+    pub(super) fn position(fields: &[Self], name: &str) -> Option<usize> {
+        let by_alias = || fields.iter().position(|field| field.aliases.iter().any(|alias| alias == name));
+        fields.iter().position(|field| field.name == name).or_else(by_alias)
+    }
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) struct Node {
-    pub(super) kind: Kind,
+pub(crate) struct Node {
+    pub(crate) kind: Kind,
     pub(super) logical: Option<Logical>,
     /// The full name of a named type, or a name like `long` or `array`.
-    pub(super) name: String,
-    pub(super) aliases: Vec<String>,
-    /// Whether it is a union in which plain JSON may not tell a record, or bytes, from another branch.
-    pub(super) is_ambiguous: bool,
+    pub(crate) name: String,
+    /// The name without its namespace.
+    pub(crate) simple_name: String,
+    pub(crate) aliases: Vec<String>,
 }
 
 impl Node {
-    pub(super) fn is_base64(&self) -> bool {
-        matches!(self.kind, Kind::Bytes | Kind::Fixed(_)) && self.logical.is_none()
+    #[inline]
+    pub(crate) fn type_of(&self) -> Type {
+        match self.kind {
+            Kind::Null => Type::Null,
+            Kind::Boolean => Type::Boolean,
+            Kind::Int => Type::Int,
+            Kind::Long => Type::Long,
+            Kind::Float => Type::Float,
+            Kind::Double => Type::Double,
+            Kind::Bytes => Type::Bytes,
+            Kind::String => Type::String,
+            Kind::Fixed(_) => Type::Fixed,
+            Kind::Enum { .. } => Type::Enum,
+            Kind::Array(_) => Type::Array,
+            Kind::Map(_) => Type::Map,
+            Kind::Union(_) => Type::Union,
+            Kind::Record(_) => Type::Record,
+        }
     }
 
-    pub(super) fn simple_name(&self) -> &str {
-        self.name.rsplit('.').next().unwrap_or_default()
+    pub(crate) fn is_named(&self) -> bool {
+        matches!(self.type_of(), Type::Record | Type::Enum | Type::Fixed)
+    }
+
+    /// Whether it is a record for the Rust newtype with this name, as the crate `apache-avro` derives it.
+    pub(crate) fn is_newtype(&self, name: &str) -> bool {
+        matches!(&self.kind, Kind::Record(fields) if fields.len() == 1) && self.simple_name == name
     }
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) struct Nodes {
-    pub(super) all: Vec<Node>,
-    root: NodeId,
+pub(crate) struct Nodes {
+    pub(crate) all: Vec<Node>,
+    pub(crate) root: NodeId,
 }
 
 impl Index<NodeId> for Nodes {
@@ -76,138 +133,15 @@ impl Index<NodeId> for Nodes {
 }
 
 impl Nodes {
-    /// Returns a field of the same name in both schemas whose logical types give its numbers different meanings.
-    pub(super) fn field_with_other_unit<'a>(&'a self, other: &Self) -> Option<&'a str> {
-        let theirs: HashMap<_, _> = other.logical_fields().collect();
-        let differs = |(name, own): &((&str, &str), Logical)| {
-            theirs.get(name).is_some_and(|theirs| !own.has_meaning_of(*theirs))
-        };
-        self.logical_fields().find(differs).map(|((_, field), _)| field)
-    }
-
-    /// Returns the name of each record and field with a logical type, also within unions, arrays and maps.
-    fn logical_fields(&self) -> impl Iterator<Item = ((&str, &str), Logical)> {
-        self.all.iter().flat_map(move |record| {
-            let fields = if let Kind::Record(fields) = &record.kind { &fields[..] } else { &[] };
-            fields.iter().filter_map(move |field| {
-                Some(((record.simple_name(), field.name.as_str()), self.logical_within(field.node)?))
-            })
-        })
-    }
-
-    fn logical_within(&self, id: NodeId) -> Option<Logical> {
-        match &self[id].kind {
-            Kind::Union(branches) => branches.iter().find_map(|id| self.logical_within(*id)),
-            Kind::Array(item) | Kind::Map(item) => self.logical_within(*item),
-            _ => self[id].logical,
-        }
-    }
-
-    /// The last schema is the root.
-    pub(super) fn new(schemas: &[Schema]) -> Result<Self> {
-        let (mut nodes, mut named) = (Self { all: Vec::new(), root: NodeId(0) }, HashMap::new());
-        for schema in schemas {
-            nodes.root = nodes.add(schema, &mut named)?;
-        }
-        for index in 0..nodes.all.len() {
-            let Kind::Union(branches) = &nodes.all[index].kind else { continue };
-            let count = |is_it: fn(&Node) -> bool| branches.iter().filter(|id| is_it(&nodes[**id])).count();
-            let objects = count(|node| matches!(node.kind, Kind::Record(_) | Kind::Map(_)));
-            let texts = count(|node| node.is_base64() || node.kind == Kind::String);
-            nodes.all[index].is_ambiguous = objects > 1 || texts > 1;
-        }
-        Ok(nodes)
-    }
-
     #[inline]
-    pub(super) fn root(&self) -> &Node {
+    pub(crate) fn root(&self) -> &Node {
         &self[self.root]
     }
 
-    fn add<'s>(&mut self, schema: &'s Schema, named: &mut HashMap<&'s Name, NodeId>) -> Result<NodeId> {
-        if let Schema::Ref { name } = schema {
-            let unknown = || Error::invalid_schema(format_args!("unknown type `{name}`"));
-            return named.get(name).copied().ok_or_else(unknown);
-        }
-        let id = NodeId(self.all.len());
-        let aliases = schema.aliases().into_iter().flatten().map(|alias| alias.fullname(None)).collect();
-        self.all.push(Node {
-            kind: Kind::Null,
-            logical: logical_of(schema),
-            name: String::new(),
-            aliases,
-            is_ambiguous: false,
-        });
-        named.extend(schema.name().map(|name| (name, id)));
-        let (kind, name) = match schema {
-            Schema::Null | Schema::Ref { .. } => (Kind::Null, "null"),
-            Schema::Boolean => (Kind::Boolean, "boolean"),
-            Schema::Int | Schema::Date | Schema::TimeMillis => (Kind::Int, "int"),
-            Schema::Long
-            | Schema::TimeMicros
-            | Schema::TimestampMillis
-            | Schema::TimestampMicros
-            | Schema::TimestampNanos
-            | Schema::LocalTimestampMillis
-            | Schema::LocalTimestampMicros
-            | Schema::LocalTimestampNanos => (Kind::Long, "long"),
-            Schema::Float => (Kind::Float, "float"),
-            Schema::Double => (Kind::Double, "double"),
-            Schema::String | Schema::Uuid(UuidSchema::String) => (Kind::String, "string"),
-            Schema::Fixed(fixed)
-            | Schema::Duration(fixed)
-            | Schema::Uuid(UuidSchema::Fixed(fixed))
-            | Schema::Decimal(DecimalSchema { inner: InnerDecimalSchema::Fixed(fixed), .. }) => {
-                (Kind::Fixed(fixed.size), "fixed")
-            }
-            Schema::Bytes | Schema::BigDecimal | Schema::Uuid(_) | Schema::Decimal(_) => {
-                (Kind::Bytes, "bytes")
-            }
-            Schema::Enum(schema) => {
-                (Kind::Enum { symbols: schema.symbols.clone(), default: schema.default.clone() }, "enum")
-            }
-            Schema::Array(array) => (Kind::Array(self.add(&array.items, named)?), "array"),
-            Schema::Map(map) => (Kind::Map(self.add(&map.types, named)?), "map"),
-            Schema::Union(union) => {
-                let branches = union.variants().iter().map(|branch| self.add(branch, named));
-                (Kind::Union(branches.collect::<Result<_>>()?), "union")
-            }
-            Schema::Record(record) => {
-                let fields = record.fields.iter().map(|field| {
-                    Ok(Field {
-                        name: field.name.clone(),
-                        aliases: field.aliases.clone(),
-                        node: self.add(&field.schema, named)?,
-                        default: field.default.clone(),
-                    })
-                });
-                (Kind::Record(fields.collect::<Result<_>>()?), "record")
-            }
-        };
-        self.all[id.0].kind = kind;
-        self.all[id.0].name = schema.name().map_or_else(|| name.to_owned(), ToString::to_string);
-        Ok(id)
+    /// Returns the branches of a union, or else the type itself.
+    pub(crate) fn branches<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a Node> {
+        let (ids, itself) =
+            if let Kind::Union(ids) = &node.kind { (&ids[..], None) } else { (&[][..], Some(node)) };
+        ids.iter().map(|id| &self[*id]).chain(itself)
     }
-}
-
-fn logical_of(schema: &Schema) -> Option<Logical> {
-    Some(match schema {
-        Schema::Date => Logical::Date,
-        Schema::TimeMillis => Logical::Time { unit_nanos: 1_000_000 },
-        Schema::TimeMicros => Logical::Time { unit_nanos: 1_000 },
-        Schema::TimestampMillis => Logical::Timestamp { unit_nanos: 1_000_000, is_local: false },
-        Schema::TimestampMicros => Logical::Timestamp { unit_nanos: 1_000, is_local: false },
-        Schema::TimestampNanos => Logical::Timestamp { unit_nanos: 1, is_local: false },
-        Schema::LocalTimestampMillis => Logical::Timestamp { unit_nanos: 1_000_000, is_local: true },
-        Schema::LocalTimestampMicros => Logical::Timestamp { unit_nanos: 1_000, is_local: true },
-        Schema::LocalTimestampNanos => Logical::Timestamp { unit_nanos: 1, is_local: true },
-        Schema::Decimal(decimal) if decimal.scale <= SCALE_MAX => {
-            Logical::Decimal { precision: decimal.precision.get(), scale: decimal.scale }
-        }
-        Schema::BigDecimal => Logical::BigDecimal,
-        Schema::Uuid(UuidSchema::String) => return None,
-        Schema::Uuid(_) => Logical::Uuid,
-        Schema::Duration(_) => Logical::Duration,
-        _ => return None,
-    })
 }

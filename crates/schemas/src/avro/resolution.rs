@@ -1,11 +1,13 @@
 //! Converts data from the writer's schema to the reader's, by the rules of "Schema Resolution" in Avro's specification.
 
 use std::cell::RefCell;
-use std::mem::discriminant;
+use std::collections::HashSet;
+use std::ptr;
 
 use super::binary::{Input, write_bytes, write_count, write_long};
 use super::decoder::Decoder;
 use super::json::Encoder;
+use super::matching::{best, schema_fit};
 use super::nodes::{Field, Kind, Node, Nodes};
 use crate::codec::{output_limit, too_large};
 use crate::error::{Error, Result};
@@ -63,19 +65,15 @@ impl Resolver<'_> {
                 return self.convert(&writer[*input.choice(branches)?.1], to, input);
             }
             (_, Kind::Union(branches)) => {
-                let find =
-                    |fits: fn(&Node, &Node) -> bool| branches.iter().position(|id| fits(from, &reader[*id]));
-                // Two branches can differ only in their namespaces.
-                let index = find(|from, to| from.name == to.name && is_same_type(from, to))
-                    .or_else(|| find(is_same_type))
-                    .or_else(|| find(is_promotion))
-                    .ok_or_else(mismatch)?;
+                let fits = branches.iter().map(|id| schema_fit(from, &reader[*id])).enumerate();
+                let index = best(&from.name, fits)?.ok_or_else(mismatch)?;
                 write_count(index, out);
                 return self.convert(from, &reader[branches[index]], input);
             }
-            _ if !is_same_type(from, to) && !is_promotion(from, to) => return Err(mismatch()),
+            (Kind::Fixed(from), Kind::Fixed(to)) if from != to => return Err(mismatch()),
+            _ if schema_fit(from, to).is_none() => return Err(mismatch()),
             // Another unit or scale would change the value in silence.
-            _ if from.logical.zip(to.logical).is_some_and(|(from, to)| !from.has_meaning_of(to)) => {
+            _ if has_other_unit(from, to) => {
                 return Err(mismatch());
             }
             (Kind::Int | Kind::Long, Kind::Float) => out.extend((input.long()? as f32).to_le_bytes()),
@@ -150,25 +148,34 @@ impl Resolver<'_> {
     }
 }
 
-fn is_same_type(from: &Node, to: &Node) -> bool {
-    match (&from.kind, &to.kind) {
-        (Kind::Fixed(from), Kind::Fixed(to)) if from != to => false,
-        _ => {
-            discriminant(&from.kind) == discriminant(&to.kind)
-                && (from.name == to.name
-                    || from.simple_name() == to.simple_name()
-                    || to.aliases.contains(&from.name))
-        }
-    }
+fn has_other_unit(from: &Node, to: &Node) -> bool {
+    from.logical.zip(to.logical).is_some_and(|(from, to)| !from.has_meaning_of(to))
 }
 
-fn is_promotion(from: &Node, to: &Node) -> bool {
-    matches!(
-        (&from.kind, &to.kind),
-        (Kind::Int, Kind::Long)
-            | (Kind::Int | Kind::Long, Kind::Float)
-            | (Kind::Int | Kind::Long | Kind::Float, Kind::Double)
-            | (Kind::String, Kind::Bytes)
-            | (Kind::Bytes, Kind::String)
-    )
+/// Returns a field of `own` whose numbers would have another unit or scale in `used`.
+pub(super) fn field_with_other_unit<'a>(own: &'a Nodes, used: &Nodes) -> Option<&'a str> {
+    let (mut open, mut seen) = (vec![(".", own.root(), used.root())], HashSet::new());
+    while let Some((name, from, to)) = open.pop() {
+        match (&from.kind, &to.kind) {
+            _ if !seen.insert((ptr::from_ref(from), ptr::from_ref(to))) => {}
+            _ if has_other_unit(from, to) => return Some(name),
+            (Kind::Union(_), _) | (_, Kind::Union(_)) => {
+                for from in own.branches(from) {
+                    let to = best(&name, used.branches(to).map(|to| (to, schema_fit(from, to))));
+                    open.extend(to.ok().flatten().map(|to| (name, from, to)));
+                }
+            }
+            (Kind::Array(from), Kind::Array(to)) | (Kind::Map(from), Kind::Map(to)) => {
+                open.push((name, &own[*from], &used[*to]));
+            }
+            (Kind::Record(own_fields), Kind::Record(fields)) => {
+                for Field { name, node, .. } in own_fields {
+                    let to = Field::position(fields, name).map(|index| &used[fields[index].node]);
+                    open.extend(to.map(|to| (name.as_str(), &own[*node], to)));
+                }
+            }
+            _ => {}
+        }
+    }
+    None
 }

@@ -1,120 +1,50 @@
-//! Converts between Protobuf and its JSON form, with the field names of the schema.
+//! Protobuf's JSON form, and our additions for the values that it cannot express.
+//!
+//! The conversion of `prost-reflect` is used only for the types whose form is a text. For whole messages it does not keep the value: it
+//! drops `-0.0` and unknown fields, rounds integers, and gives up on the message at the first field that has no JSON form.
 
-use std::io::{self, Write};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
-use prost::Message;
-use prost::encoding::{DecodeContext, decode_key};
-use prost_reflect::{
-    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, SerializeOptions,
-};
-use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
-
-use crate::codec::{DEPTH_MAX, json_object, not_json, output_limit, too_deep, too_large};
+use crate::codec::{DEPTH_MAX, json_object};
 use crate::error::{Error, Result};
 
-/// Each `Any` is decoded from a copy of its bytes, and with a new limit for the depth.
-const NESTED_ANYS_MAX: usize = 8;
+/// `{"@bytes": BASE64}` stands for a value without a JSON form, such as a string that is not UTF-8.
+pub(super) const BYTES_KEY: &str = "@bytes";
+/// The member with the fields that the schema lacks, in base64.
+pub(super) const UNKNOWN_KEY: &str = "@unknown";
+pub(super) const NULL_VALUE: &str = "google.protobuf.NullValue";
 
-/// Returns the number of unread bytes: all of them if the message knows none of the fields, and else none.
-pub(super) fn print(descriptor: MessageDescriptor, payload: &[u8], out: &mut Vec<u8>) -> Result<usize> {
-    let (mut message, mut rest, mut has_known_field) = (DynamicMessage::new(descriptor), payload, false);
-    // Like `decode`, which would not name the field.
-    while !rest.is_empty() {
-        let (number, wire_type) = decode_key(&mut rest).map_err(Error::invalid_record)?;
-        has_known_field = has_known_field || message.descriptor().get_field(number).is_some();
-        message.merge_field(number, wire_type, &mut rest, DecodeContext::default()).map_err(|error| {
-            let field = message.descriptor().get_field(number);
-            Error::invalid_record(error)
-                .in_field(&field.map_or(number.to_string(), |field| field.name().to_owned()))
-        })?;
-    }
-    let options = SerializeOptions::new()
-        .use_proto_field_name(true)
-        .stringify_64_bit_integers(false)
-        .skip_default_fields(false);
-    let limits = Limits { depth: 0, any_depths: Vec::new(), bytes_left: output_limit(payload.len()) };
-    let mut serializer = serde_json::Serializer::with_formatter(out, limits);
-    message.serialize_with_options(&mut serializer, &options).map_err(Error::invalid_record)?;
-    Ok(if has_known_field { 0 } else { payload.len() })
+/// How a message appears in JSON.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum JsonForm {
+    /// An object with its fields. `Text` and `Any` fall back to this.
+    Object,
+    Text,
+    /// The message that it contains, with the member `@type`.
+    Any,
+    /// The JSON of its only field.
+    OnlyField,
+    /// The JSON of the field that is set.
+    Value,
 }
 
-/// Writes compact JSON, and fails at a limit.
-struct Limits {
-    depth: usize,
-    /// The depths of the open objects that are an `Any`.
-    any_depths: Vec<usize>,
-    bytes_left: usize,
-}
-
-impl Limits {
-    fn count(&mut self, bytes: usize) -> io::Result<()> {
-        self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| io::Error::other(too_large()))?;
-        Ok(())
-    }
-}
-
-impl Formatter for Limits {
-    fn begin_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.depth += 1;
-        if self.depth > DEPTH_MAX { Err(io::Error::other(too_deep())) } else { writer.write_all(b"{") }
-    }
-
-    fn end_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.any_depths.pop_if(|depth| *depth == self.depth);
-        self.depth -= 1;
-        writer.write_all(b"}")
-    }
-
-    fn write_string_fragment<W: ?Sized + Write>(&mut self, writer: &mut W, text: &str) -> io::Result<()> {
-        if text == "@type" && self.any_depths.last() != Some(&self.depth) {
-            self.any_depths.push(self.depth);
+impl JsonForm {
+    pub(super) fn of(message: &MessageDescriptor) -> Self {
+        match message.full_name().strip_prefix("google.protobuf.") {
+            Some("Timestamp" | "Duration" | "FieldMask") => Self::Text,
+            Some("Any") => Self::Any,
+            Some("Value") => Self::Value,
+            Some("Struct" | "ListValue") => Self::OnlyField,
+            Some(_) if message.parent_file().name() == "google/protobuf/wrappers.proto" => Self::OnlyField,
+            _ => Self::Object,
         }
-        if self.any_depths.len() > NESTED_ANYS_MAX {
-            return Err(io::Error::other(format!("more than {NESTED_ANYS_MAX} values of `Any` are nested")));
-        }
-        self.count(text.len() + 4)?;
-        writer.write_all(text.as_bytes())
-    }
-
-    fn write_char_escape<W: ?Sized + Write>(&mut self, writer: &mut W, escape: CharEscape) -> io::Result<()> {
-        self.count(6)?;
-        CompactFormatter.write_char_escape(writer, escape)
     }
 }
 
-pub(super) fn encode(descriptor: MessageDescriptor, json: &[u8], out: &mut Vec<u8>) -> Result<()> {
-    let (mut input, mut track) =
-        (serde_json::Deserializer::from_slice(json), serde_path_to_error::Track::new());
-    let parsed = DynamicMessage::deserialize(
-        descriptor,
-        serde_path_to_error::Deserializer::new(&mut input, &mut track),
-    );
-    let message = parsed.map_err(|error| match track.path() {
-        _ if !error.is_data() => not_json(error),
-        path if path.iter().next().is_some() => Error::invalid_record(error).in_field(&path.to_string()),
-        _ => Error::invalid_record(error),
-    })?;
-    input.end().map_err(not_json)?;
-    check_required(&message)?;
-    message.encode(out).map_err(Error::invalid_record)
-}
-
-/// The library would write a message of proto2 that Java's readers refuse.
-fn check_required(message: &DynamicMessage) -> Result<()> {
-    if let Some(missing) =
-        message.descriptor().fields().find(|field| field.is_required() && !message.has_field(field))
-    {
-        return Err(Error::invalid_record("it is required, but missing").in_field(missing.name()));
-    }
-    message.fields().try_for_each(|(field, value)| {
-        let items = value
-            .as_list()
-            .into_iter()
-            .flatten()
-            .chain(value.as_map().into_iter().flatten().map(|(_, value)| value));
-        let mut inner = items.chain([value]).filter_map(prost_reflect::Value::as_message);
-        inner.try_for_each(check_required).map_err(|error| error.in_field(field.name()))
-    })
+/// Returns the message that the type URL of an `Any` names.
+pub(super) fn message_of_url(any: &MessageDescriptor, url: &str) -> Result<MessageDescriptor> {
+    let message = url.rsplit_once('/').and_then(|(_, name)| any.parent_pool().get_message_by_name(name));
+    message.ok_or_else(|| Error::invalid_record(format_args!("the schema neither has nor imports `{url}`")))
 }
 
 pub(super) fn example(message: &MessageDescriptor) -> String {

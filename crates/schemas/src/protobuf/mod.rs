@@ -1,7 +1,10 @@
-//! Protobuf. `protox` compiles schemas, and `prost-reflect` converts messages from and to JSON.
+//! Protobuf. `protox` compiles schemas, and `prost-reflect` describes their messages.
 
 mod built_in;
+mod fields;
+mod from_json;
 mod json;
+mod to_json;
 
 use std::collections::HashMap;
 
@@ -105,11 +108,11 @@ impl Codec for ProtobufSchema {
     }
 
     fn decode_json(&self, message: &[i32], payload: &[u8], out: &mut Vec<u8>) -> Result<usize> {
-        json::print(self.message(message)?, payload, out)
+        to_json::print(&self.message(message)?, payload, out)
     }
 
     fn encode_json(&self, message: &[i32], json: &[u8], out: &mut Vec<u8>) -> Result<()> {
-        json::encode(self.message(message)?, json, out)
+        from_json::encode(&self.message(message)?, json, out)
     }
 
     fn example(&self, message: &[i32]) -> String {

@@ -273,6 +273,9 @@ impl SchemaRegistry {
     /// # Errors
     /// Those of [`register`](Self::register) and [`look_up`](Self::look_up).
     pub async fn register_imports(&self, parsed: &ParsedSchema) -> Result<Schema> {
+        if self.settings().auto_registers {
+            parsed.check_names()?;
+        }
         let (format, mut known) = (parsed.format(), Vec::new());
         for (name, text) in parsed.references() {
             let schema = with_references(format, text, &known)?;

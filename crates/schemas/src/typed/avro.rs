@@ -1,7 +1,5 @@
 //! Avro for serde types.
 
-use apache_avro::schema::NamesRef;
-use apache_avro::writer::datum::write_avro_datum_ref;
 use milena::BoxError;
 use milena::producer::{Serialized, Serializer};
 use milena::record::Part;
@@ -10,20 +8,16 @@ use serde::de::DeserializeOwned;
 
 use super::readers::{ReadState, Readers, deserializer_methods};
 use super::writers::{WriteState, Writers};
-use crate::avro::AvroSchema;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::parsed::ParsedSchema;
 use crate::registry::SchemaRegistry;
 use crate::schema::{Format, Schema};
 use crate::wire::Framed;
 
-/// The library wants a map of references to the named types.
-#[ouroboros::self_referencing]
 struct AvroWriter {
-    parsed: ParsedSchema,
-    #[borrows(parsed)]
-    #[covariant]
-    schema: (&'this AvroSchema, NamesRef<'this>),
+    own: ParsedSchema,
+    /// The latest version with `use.latest.version`, and else the same as `own`.
+    used: ParsedSchema,
 }
 
 impl WriteState for AvroWriter {
@@ -31,16 +25,13 @@ impl WriteState for AvroWriter {
 
     fn prepare(own: &ParsedSchema, used: &ParsedSchema, _: Option<&str>, _: &SchemaRegistry) -> Result<Self> {
         own.expect_avro()?.check_units(used.expect_avro()?)?;
-        Self::try_new(used.clone(), |parsed| {
-            let schema = parsed.expect_avro()?;
-            Ok((schema, schema.names.iter().map(|(name, named)| (name.clone(), named)).collect()))
-        })
+        Ok(Self { own: own.clone(), used: used.clone() })
     }
 }
 
 /// Writes serde types as Avro, with the id of their schema. Cheap to clone.
 ///
-/// A struct needs the name of its record. The crate `apache-avro` describes how other Rust types map to Avro.
+/// Fields, symbols and the named branches of a union are matched by name, and other branches by type. The order never matters.
 #[derive(Clone, Debug)]
 pub struct AvroSerializer(Writers<AvroWriter>);
 
@@ -64,31 +55,9 @@ impl<T: Serialize + Sync + ?Sized> Serializer<T> for AvroSerializer {
         out: &mut Serialized,
     ) -> impl Future<Output = Result<(), BoxError>> + Send {
         self.0.serialize(topic, part, out, move |writer, out| {
-            let ((schema, names), start) = (writer.borrow_schema(), out.len());
-            write_avro_datum_ref(&schema.root, names, &value, out)
-                .map_err(|error| mismatch(&error.to_string()))?;
-            schema.finish_payload(out, start);
-            Ok(())
+            writer.used.expect_avro()?.write(writer.own.expect_avro()?, value, out)
         })
     }
-}
-
-/// The library's text has the whole schema of each record on the path. This keeps the path and the reason.
-///
-/// It has to read the text, because `apache-avro` turns the error of each inner field into a string. Only the wording depends on it.
-#[cold]
-fn mismatch(text: &str) -> Error {
-    const FIELD: &str = "Failed to serialize field '";
-    let fields = text.split(FIELD).skip(1).filter_map(|rest| rest.split('\'').next());
-    let last = text.rsplit(FIELD).next().unwrap_or(text);
-    let rust_type = last.split_once("value of type `").and_then(|(_, rest)| rest.split('`').next());
-    let reason = match (rust_type, last.rsplit_once(": Expected ")) {
-        (Some(rust_type), Some((_, needed))) => {
-            format!("the Rust type {rust_type} does not fit the schema: it needs {needed}")
-        }
-        _ => last.rsplit("}: ").next().unwrap_or(last).to_owned(),
-    };
-    Vec::from_iter(fields).into_iter().rev().fold(Error::invalid_record(reason), Error::in_field)
 }
 
 struct AvroReader {

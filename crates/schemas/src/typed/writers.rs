@@ -115,6 +115,7 @@ impl Source {
         let stored: Stored = if settings.uses_latest_version {
             registry.get_version(&subject, Version::Latest, "").await?
         } else if settings.auto_registers {
+            own.check_names()?;
             let Registered { id, guid, rule_set } = registry.post(&subject, "/versions", &schema).await?;
             Stored { id: Some(id), guid, schema: Schema { rule_set, ..Schema::new(P::FORMAT, "") } }
         } else {

@@ -67,7 +67,7 @@ async fn schemas_09_avro_is_plain_json_in_both_directions() -> TestResult {
 async fn schemas_09_wrong_local_message_is_an_error() -> TestResult {
     let schema = parse(Format::Protobuf, "syntax = 'proto3'; message A { string name = 9; }")?;
     assert_error(decode(&schema, b"\x08\x01").await, "it has another schema");
-    assert_eq!(decode(&schema, b"\x08\x01\x4a\x01a").await?, r#"{"name":"a"}"#);
+    assert_eq!(decode(&schema, b"\x08\x01\x4a\x01a").await?, r#"{"name":"a","@unknown":"CAE="}"#);
     Ok(())
 }
 
@@ -145,7 +145,7 @@ fn schemas_10_json_that_does_not_fit_names_its_field() -> TestResult {
         let schema = parse(Format::Avro, logical(base, name))?;
         assert_error(encode(&schema, r#""2024-01-31T23:59:00-08:00""#), "expected a text like");
     }
-    assert_error(encode(&protobuf, r#"{"items":[{}]}"#), "field `items.price`: it is required");
+    assert_error(encode(&protobuf, r#"{"items":[{}]}"#), "field `items[0].price`: it is required");
     Ok(())
 }
 

@@ -125,14 +125,12 @@ async fn schemas_11_protobuf_data_has_a_limited_depth() -> TestResult {
     let schema = parse(Format::Protobuf, text)?;
     let deep = |levels| (0..levels).fold(Vec::new(), |inner, _| length_delimited(0x0a, &inner));
     decode(&schema, &deep(99)).await?;
-    assert_error(
-        decode(&schema, &deep(2_000)).await,
-        "field `a`: failed to decode Protobuf message: recursion limit",
-    );
+    assert_error(decode(&schema, &deep(2_000)).await, "nested more than 100 levels");
     let any = |inner: Vec<u8>, _| {
         length_delimited(0x12, &[length_delimited(0x0a, b"x/A"), length_delimited(0x12, &inner)].concat())
     };
-    assert_error(decode(&schema, &(0..2_000).fold(Vec::new(), any)).await, "values of `Any` are nested");
+    // At the limit, the rest is shown as bytes.
+    assert_eq!(decode(&schema, &(0..2_000).fold(Vec::new(), any)).await?.matches("@type").count(), 98);
     assert_error(decode(&schema, b"\x12\xff\xff\xff\x7f").await, "offset 7 of t-2: field `any`: ");
     assert_error(decode(&schema, b"\0\0\0\0\x01\xfe\xff\xff\x01").await, "message indexes");
     assert_error(decode(&schema, b"\0\0\0\0\x01\x02\x08").await, "no message with the indexes [4]");

@@ -5,6 +5,7 @@
 mod client;
 mod formats;
 mod hostile;
+mod meaning;
 mod serializers;
 mod server;
 mod support;

@@ -172,7 +172,7 @@ async fn check_round_trip(url: &str, place: &str) -> Result<()> {
         "the reference requires a city"
     );
 
-    let protobuf_json = json!({"at": "1970-01-01T00:01:00.000005Z", "places": [city], "cash": -(1i64 << 40)});
+    let protobuf_json = json!({"@type": MESSAGE, "at": "1970-01-01T00:01:00.000005Z", "places": [city], "cash": -(1i64 << 40)});
     let at = Some(Timestamp { seconds: 60, nanos: 5_000 });
     let order = ProtobufOrder { at, places: vec![city], payment: Some(ProtobufPayment::Cash(-(1 << 40))) };
     assert_eq!(ProtobufDeserializer::new(&registry, MESSAGE).value::<ProtobufOrder>(&protobuf).await?, order);

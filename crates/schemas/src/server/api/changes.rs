@@ -53,6 +53,7 @@ impl<'a> Call<'a> {
             reference.version = latest.ok_or_else(|| unknown_reference(&reference.subject, -1))?.version;
         }
         let mut parsed = self.state.parse(&content)?;
+        parsed.check_names()?;
         let printed = printed(&parsed);
         let normalizes = self.flag("normalize")
             || self.config_value(subject, "normalize").is_some_and(|flag| flag == true);

@@ -40,7 +40,7 @@ impl Level {
 /// Returns the reasons why `reader` may not be able to read all data of `writer`.
 pub(super) fn can_read(reader: &ParsedSchema, writer: &ParsedSchema) -> Vec<Reason> {
     if let Some((reader, writer)) = reader.avro().zip(writer.avro()) {
-        avro::can_read((&reader.root, &reader.names), (&writer.root, &writer.names))
+        avro::can_read(&reader.nodes, &writer.nodes)
     } else if let Some((reader, writer)) = reader.protobuf().zip(writer.protobuf()) {
         protobuf::can_read(&reader.file, &writer.file)
     } else if let Some((reader, writer)) = reader.json().zip(writer.json()) {

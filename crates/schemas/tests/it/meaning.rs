@@ -1,0 +1,353 @@
+//! A schema never changes the meaning of a record. `interop/schema-registry/compare.py` checks the same rules on random schemas.
+
+use std::collections::BTreeMap;
+
+use milena::BoxError;
+use milena::producer::{Serialized, Serializer};
+use milena_schemas::dynamic::{JsonDecoder, JsonEncoder};
+use milena_schemas::{AvroDeserializer, AvroSerializer, Format, Part, Schema, SchemaRegistry};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::support::{
+    self, ScriptedRegistry, TestResult, assert_error, decode, encode, parse, record, with_id,
+};
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Paid {
+    id: i32,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Event {
+    Created { id: i32 },
+    Paid(Paid),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum State {
+    Unknown,
+    Open,
+}
+
+fn event(name: &str) -> Value {
+    json!({"type": "record", "name": name, "fields": [{"name": "id", "type": "int"}]})
+}
+
+fn states(symbols: &[&str]) -> Value {
+    json!({"type": "enum", "name": "State", "symbols": symbols, "default": "Unknown"})
+}
+
+/// Returns a registry in which this is the schema 1, and the latest version of each subject.
+fn registry_with(format: Format, text: &str, uses_latest: &str) -> Result<SchemaRegistry, BoxError> {
+    let body = json!({"subject": "t-value", "version": 2, "id": 1, "schemaType": format, "schema": text});
+    let url = ScriptedRegistry::start(move |_| support::json(200, &body)).url;
+    Ok(SchemaRegistry::from_settings([("schema.registry.url", &*url), ("use.latest.version", uses_latest)])?)
+}
+
+fn serializer(own: &Value, latest: &Value) -> Result<AvroSerializer, BoxError> {
+    let registry = registry_with(Format::Avro, &latest.to_string(), "true")?;
+    Ok(AvroSerializer::new(&registry, Schema::new(Format::Avro, own.to_string()))?)
+}
+
+async fn write<T: Serialize + Sync>(serializer: &AvroSerializer, value: &T) -> Result<Vec<u8>, BoxError> {
+    let mut out = Serialized::default();
+    serializer.serialize("t", Part::Value, value, &mut out).await?;
+    Ok(out.bytes[5..].to_vec())
+}
+
+fn read<T: DeserializeOwned>(writer: &Value, data: &[u8]) -> milena_schemas::Result<T> {
+    parse(Format::Avro, writer)?.read_avro(data, None)
+}
+
+#[tokio::test]
+async fn schemas_13_new_branch_does_not_turn_a_payment_into_a_failure() -> TestResult {
+    let (old, new) = (json!(["Created", "Paid"].map(event)), json!(["Created", "Failed", "Paid"].map(event)));
+    assert_eq!(write(&serializer(&old, &new)?, &Event::Paid(Paid { id: 1 })).await?, [4, 2]);
+    Ok(())
+}
+
+#[test]
+fn schemas_13_failure_is_not_read_as_a_payment() -> TestResult {
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum PaidOrOther {
+        Paid(Paid),
+        #[serde(other)]
+        Other,
+    }
+    let writer = json!(["Created", "Failed", "Paid"].map(event));
+    assert_error(read::<Event>(&writer, &[2, 2]), "unknown variant `Failed`");
+    assert_error(read::<Option<Paid>>(&writer, &[2, 2]), "the data is Failed");
+    assert_eq!(read::<Option<Paid>>(&writer, &[4, 2])?, Some(Paid { id: 1 }));
+    assert_eq!(read::<PaidOrOther>(&writer, &[2, 2])?, PaidOrOther::Other);
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_13_each_branch_is_found_at_each_position() -> TestResult {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Any {
+        Small(i32),
+        Large(i64),
+        Ratio(f32),
+        Text(String),
+        List(Vec<bool>),
+        Table(BTreeMap<String, i32>),
+        Payment(Paid),
+        Refunded(Paid),
+        Renamed { id: i32 },
+        Status(State),
+        Ping,
+    }
+    let mut renamed = event("shop.NewName");
+    renamed["aliases"] = json!(["Renamed"]);
+    let mut cases: [(Value, Option<Any>, &[u8]); 12] = [
+        (json!("null"), None, b""),
+        (json!("int"), Some(Any::Small(1)), b"\x02"),
+        (json!("long"), Some(Any::Large(1)), b"\x02"),
+        (json!("float"), Some(Any::Ratio(0.0)), b"\0\0\0\0"),
+        (json!("string"), Some(Any::Text("a".into())), b"\x02a"),
+        (json!({"type": "array", "items": "boolean"}), Some(Any::List(vec![true])), b"\x02\x01\0"),
+        (
+            json!({"type": "map", "values": "int"}),
+            Some(Any::Table([("a".into(), 1)].into())),
+            b"\x02\x02a\x02\0",
+        ),
+        (event("shop.Paid"), Some(Any::Payment(Paid { id: 1 })), b"\x02"),
+        (event("shop.Refunded"), Some(Any::Refunded(Paid { id: 1 })), b"\x02"),
+        (renamed, Some(Any::Renamed { id: 1 }), b"\x02"),
+        (states(&["Open", "Unknown"]), Some(Any::Status(State::Open)), b"\0"),
+        (json!({"type": "record", "name": "Ping", "fields": []}), Some(Any::Ping), b""),
+    ];
+    for _ in 0..cases.len() {
+        let union = Value::from_iter(cases.iter().map(|case| case.0.clone()));
+        let serializer = serializer(&union, &union)?;
+        for (index, (_, value, data)) in cases.iter().enumerate() {
+            let expected = [&[2 * index as u8], *data].concat();
+            assert_eq!(write(&serializer, value).await?, expected, "{value:?}");
+            assert_eq!(read::<Option<Any>>(&union, &expected)?, *value);
+        }
+        cases.rotate_left(1);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_13_no_match_or_several_matches_are_errors() -> TestResult {
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Amount {
+        Cents(i64),
+        Points(i64),
+    }
+    let (paid, twins) = (Event::Paid(Paid { id: 1 }), json!(["a.Paid", "b.Paid"].map(event)));
+    let others = json!(["Created", "Failed"].map(event));
+    assert_error(write(&serializer(&others, &others)?, &paid).await, "variant Paid does not fit");
+    assert_error(write(&serializer(&twins, &twins)?, &paid).await, "more than one match");
+    assert_error(read::<Event>(&twins, &[2, 2]), "more than one match");
+    assert_error(read::<Amount>(&json!(["long", "string"]), &[0, 2]), "more than one match");
+    let (writer, reader) = (parse(Format::Avro, event("c.Paid"))?, parse(Format::Avro, twins)?);
+    assert_error(writer.read_avro::<Value>(&[2], Some(&reader)), "more than one match");
+    assert_error(encode(&reader, r#"{"id":1}"#), "fits both a.Paid and b.Paid");
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_13_default_of_an_enum_replaces_a_missing_symbol() -> TestResult {
+    let (old, new) = (states(&["Unknown", "Open"]), states(&["Closed", "Late", "Unknown"]));
+    assert_eq!(write(&serializer(&old, &new)?, &State::Open).await?, [4]);
+    assert_error(write(&serializer(&new, &new)?, &State::Open).await, "lacks `Open`");
+    assert_eq!(read::<State>(&new, &[2])?, State::Unknown);
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_13_fields_are_written_by_name_in_each_order() -> TestResult {
+    #[derive(Serialize)]
+    struct Row {
+        a: i32,
+        b: Vec<i32>,
+        old: Option<Paid>,
+    }
+    let fields: [(Value, &[u8]); 4] = [
+        (json!({"name": "a", "type": "long"}), &[2]),
+        (json!({"name": "b", "type": {"type": "array", "items": "int"}}), &[2, 4, 0]),
+        (json!({"name": "new", "aliases": ["old"], "type": ["null", event("Other")]}), &[2, 6]),
+        (json!({"name": "added", "type": "int", "default": 4}), &[8]),
+    ];
+    let row = Row { a: 1, b: vec![2], old: Some(Paid { id: 3 }) };
+    let orders = (0..256).map(|number| [0, 2, 4, 6].map(|shift| number >> shift & 3));
+    for order in orders.filter(|order| (0..4).all(|index| order.contains(&index))) {
+        let schema = json!({"type": "record", "name": "Row", "fields": order.map(|index| &fields[index].0)});
+        let (serializer, expected) =
+            (serializer(&schema, &schema)?, order.map(|index| fields[index].1).concat());
+        assert_eq!(write(&serializer, &row).await?, expected);
+        assert_eq!(write(&serializer, &json!(row)).await?, expected);
+        assert_error(
+            write(&serializer, &json!({"a": 1, "b": [], "new": null, "old": null})).await,
+            "two values",
+        );
+        assert_error(write(&serializer, &json!({"a": 1, "new": null})).await, "field `b`: it is missing");
+    }
+    Ok(())
+}
+
+/// The values are chosen so that their JSON looks like that of other branches.
+#[tokio::test]
+async fn schemas_14_each_pair_of_branches_keeps_its_values() -> TestResult {
+    let one_field =
+        |name, field| json!({"type": "record", "name": name, "fields": [{"name": field, "type": "string"}]});
+    let branches: [(Value, &[&[u8]]); 16] = [
+        (json!("null"), &[b""]),
+        (json!("int"), &[b"\x0e"]),
+        (json!("long"), &[b"\x0e", b"\x80\x80\x80\x80\x20"]),
+        (json!("float"), &[&7f32.to_le_bytes(), &f32::NAN.to_le_bytes(), &7.038_531e-26_f32.to_le_bytes()]),
+        (json!("double"), &[&7f64.to_le_bytes(), &f64::NAN.to_le_bytes(), &(-0f64).to_le_bytes()]),
+        (json!("string"), &[b"\x06007", b"\x06NaN", b"\x08AAAA", b"\x141970-01-01"]),
+        (json!("bytes"), &[b"\x06\0\0\0", b"\x06\xd7\x6d\xf8"]),
+        (json!({"type": "fixed", "name": "F", "size": 3}), &[b"\0\0\0"]),
+        (
+            json!({"type": "fixed", "name": "D", "size": 2, "logicalType": "decimal", "precision": 4}),
+            &[b"\x04\xd2"],
+        ),
+        (json!({"type": "bytes", "logicalType": "big-decimal"}), &[b"\x06\x02\x07\0", b"\x06\x02\x07\x05"]),
+        (json!({"type": "int", "logicalType": "date"}), &[b"\0", b"\xfe\xff\xff\xff\x0f"]),
+        (json!({"type": "enum", "name": "E", "symbols": ["AAAA", "NaN"]}), &[b"\0", b"\x02"]),
+        (json!({"type": "enum", "name": "G", "symbols": ["AAAA"]}), &[b"\0"]),
+        (
+            json!({"type": "map", "values": "string"}),
+            &[b"\0", b"\x02\x0cstring\x02v\0", b"\x02\x02E\x06NaN\0"],
+        ),
+        (one_field("R", "string"), &[b"\x02v"]),
+        (one_field("S", "E"), &[b"\x06NaN"]),
+    ];
+    let name = |branch: &Value| branch.get("name").or(branch.get("type")).unwrap_or(branch).clone();
+    for (branch, values) in &branches {
+        for (other, _) in branches.iter().filter(|(other, _)| name(other) != name(branch)) {
+            for (index, union) in [(0, json!([branch, other])), (2, json!([other, branch]))] {
+                let schema = parse(Format::Avro, &union)?;
+                for data in values.iter().map(|value| [&[index], *value].concat()) {
+                    let printed = decode(&schema, &data).await?;
+                    assert_eq!(encode(&schema, &printed)?, data, "{printed} in {union}");
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn assert_round_trips(format: Format, schema: &str, cases: &[(&[u8], &str)]) -> TestResult {
+    let schema = parse(format, schema)?;
+    for (data, json) in cases {
+        assert_eq!(decode(&schema, data).await?, *json);
+        assert_eq!(encode(&schema, json)?, *data, "{json}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_14_branch_is_named_only_where_it_is_ambiguous() -> TestResult {
+    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2});
+    let union = json!(["null", "string", {"type": "map", "values": "string"}, decimal, "int", "long"]);
+    let cases: [(&[u8], &str); 6] = [
+        (b"\x04\x02\x0cstring\x02v\0", r#"{"map":{"string":"v"}}"#),
+        (b"\x04\x02\x02k\x02v\0", r#"{"k":"v"}"#),
+        (b"\x02\x06007", r#""007""#),
+        (b"\x06\x02\x07", r#"{"bytes":"0.07"}"#),
+        (b"\x0a\x0a", r#"{"long":5}"#),
+        (b"\x0a\x80\x80\x80\x80\x20", "4294967296"),
+    ];
+    assert_round_trips(Format::Avro, &union.to_string(), &cases).await
+}
+
+#[tokio::test]
+async fn schemas_14_protobuf_message_is_named_unless_it_is_the_first() -> TestResult {
+    let text = "message Paid { optional int32 n = 1; } message Refunded { optional int32 n = 1; }";
+    let registry = registry_with(Format::Protobuf, text, "false")?;
+    for data in [&[0, 8, 5][..], &[2, 2, 8, 5], &[2, 2]].map(|data| with_id(1, data)) {
+        let (mut printed, mut written) = (Vec::new(), Vec::new());
+        JsonDecoder::new(&registry).decode(&record(&data), Part::Value, &mut printed).await?;
+        JsonEncoder::for_id(&registry, 1, None).await?.encode(&printed, &mut written)?;
+        assert_eq!(written, data);
+    }
+    let (payments, refund) =
+        (JsonEncoder::for_id(&registry, 1, Some("Paid")).await?, r#"{"@type":"Refunded"}"#);
+    assert_error(payments.encode(refund.as_bytes(), &mut Vec::new()), "`Refunded`, not `Paid`");
+    assert_error(encode(payments.schema(), refund), "`Refunded`, not `Paid`");
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_14_protobuf_floats_keep_their_bits() -> TestResult {
+    let cases: [(&[u8], &str); 2] =
+        [(b"\x0d\0\0\0\x80", r#"{"f":-0.0}"#), (b"\x0d\xff\xff\x7f\x7f", r#"{"f":3.4028235e+38}"#)];
+    assert_round_trips(Format::Protobuf, "syntax = 'proto3'; message A { float f = 1; }", &cases).await
+}
+
+#[test]
+fn schemas_14_protobuf_integers_are_never_rounded() -> TestResult {
+    let schema = parse(Format::Protobuf, "syntax = 'proto3'; message A { int64 i = 1; uint64 u = 2; }")?;
+    for json in
+        [r#"{"i":-9223372036854775809}"#, r#"{"u":18446744073709551616}"#, r#"{"i":9007199254740993.0}"#]
+    {
+        assert_error(encode(&schema, json), "int64, found");
+    }
+    assert_eq!(encode(&schema, r#"{"i":1e2,"u":"3"}"#)?, [8, 100, 16, 3]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_15_odd_protobuf_field_hides_nothing_and_is_kept() -> TestResult {
+    let schema = "import 'google/protobuf/timestamp.proto'; import 'google/protobuf/any.proto'; import 'google/protobuf/struct.proto';
+        message A { optional int32 n = 1; optional google.protobuf.Timestamp at = 2; optional google.protobuf.Any any = 3;
+                    optional google.protobuf.Value v = 4; optional string s = 5; }";
+    let cases: [(&[u8], &str); 7] = [
+        (
+            b"\x08\x01\x12\x07\x08\x80\x80\x80\x80\x80\x20",
+            r#"{"n":1,"at":{"seconds":1099511627776,"nanos":0}}"#,
+        ),
+        (b"\x1a\x08\x0a\x03x/B\x12\x01\x01", r#"{"any":{"type_url":"x/B","value":"AQ=="}}"#),
+        (b"\x1a\x09\x0a\x03x/A\x12\x02\x08\x01", r#"{"any":{"@type":"x/A","n":1}}"#),
+        (b"\x22\0", r#"{"v":{"@bytes":""}}"#),
+        (b"\x22\x02\x08\0", r#"{"v":null}"#),
+        (b"\x2a\x01\xff", r#"{"s":{"@bytes":"/w=="}}"#),
+        (b"\x08\x01\x28\x01", r#"{"n":1,"@unknown":"KAE="}"#),
+    ];
+    assert_round_trips(Format::Protobuf, schema, &cases).await
+}
+
+#[tokio::test]
+async fn schemas_15_last_day_of_the_calendar_is_text() -> TestResult {
+    for (base, name, number, text) in [
+        ("int", "date", "2932896", r#""9999-12-31""#),
+        ("long", "timestamp-millis", "253402300799999", r#""9999-12-31T23:59:59.999Z""#),
+        ("long", "local-timestamp-micros", "253402300799999999", r#""9999-12-31T23:59:59.999999""#),
+    ] {
+        let schema = json!({"type": base, "logicalType": name}).to_string();
+        let data = encode(&parse(Format::Avro, &schema)?, number)?;
+        assert_round_trips(Format::Avro, &schema, &[(&data, text)]).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_15_unusual_names_are_read_but_not_registered() -> TestResult {
+    for (namespace, field) in [("my-db.public.t", "size"), ("db", "größe")] {
+        let fields = json!([{"name": field, "type": "int"}]);
+        let text =
+            json!({"type": "record", "name": "Value", "namespace": namespace, "fields": fields}).to_string();
+        let (registry, value) = (registry_with(Format::Avro, &text, "false")?, json!({field: 1}));
+        assert_eq!(AvroDeserializer::new(&registry).value::<Value>(&record(&with_id(1, &[2]))).await?, value);
+        let serializer = AvroSerializer::new(&registry, Schema::new(Format::Avro, text))?;
+        assert_error(write(&serializer, &value).await, "invalid name");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_15_spellings_that_java_accepts_are_read() -> TestResult {
+    let schema = r#"/* A licence. */ {"type": "error", "name": "E", "doc": 1, "fields": [ // A comment.
+        {"name": "a", "type": "Later", "doc": "\"// no comment"},
+        {"name": "b", "type": {"type": "enum", "name": "Later", "symbols": ["x y"], "logicalType": 1}}]}"#;
+    assert_round_trips(Format::Avro, schema, &[(b"\0\0", r#"{"a":"x y","b":"x y"}"#)]).await
+}
