@@ -25,7 +25,7 @@ macro_rules! delegate {
 }
 
 impl FieldInfo {
-    delegate!(number -> u32, kind -> Kind, is_list -> bool, is_map -> bool, is_group -> bool, is_packed -> bool);
+    delegate!(number -> u32, kind -> Kind, is_list -> bool, is_map -> bool, is_group -> bool);
 
     pub(super) fn by_number(message: &MessageDescriptor, number: u32) -> Option<Self> {
         message
@@ -50,6 +50,16 @@ impl FieldInfo {
     /// Whether a field that is not set differs from one with the default value.
     pub(super) fn has_presence(&self) -> bool {
         !matches!(self, Self::Declared(field) if !field.supports_presence())
+    }
+
+    /// The library's `is_packed` overlooks the option `packed` in a schema that was compiled from text.
+    pub(super) fn is_packed(&self) -> bool {
+        let (field, default) = match self {
+            Self::Declared(field) => (field.field_descriptor_proto(), field.is_packed()),
+            Self::Extension(field) => (field.field_descriptor_proto(), field.is_packed()),
+        };
+        let option = field.options.as_ref().and_then(|options| options.packed);
+        self.kind().wire_type() != WireType::LengthDelimited && option.unwrap_or(default)
     }
 
     pub(super) fn wire_type(&self) -> WireType {

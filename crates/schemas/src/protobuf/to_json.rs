@@ -144,6 +144,9 @@ impl MessagePrinter<'_> {
     }
 
     fn any(&mut self, any: &MessageDescriptor, message: &WireMessage<'_>) -> Result<()> {
+        if message.values.is_empty() {
+            return Ok(());
+        }
         let url = str::from_utf8(message.last(1).bytes).map_err(Error::invalid_record)?;
         let (descriptor, content) = (message_of_url(any, url)?, message.last(2));
         self.json.key(TYPE_KEY)?;

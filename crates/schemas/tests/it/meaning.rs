@@ -351,3 +351,10 @@ async fn schemas_15_spellings_that_java_accepts_are_read() -> TestResult {
         {"name": "b", "type": {"type": "enum", "name": "Later", "symbols": ["x y"], "logicalType": 1}}]}"#;
     assert_round_trips(Format::Avro, schema, &[(b"\0\0", r#"{"a":"x y","b":"x y"}"#)]).await
 }
+
+#[tokio::test]
+async fn schemas_09_protobuf_option_packed_decides_the_bytes() -> TestResult {
+    let schema =
+        "syntax = 'proto3'; message A { repeated int32 a = 1; repeated int32 b = 2 [packed = false]; }";
+    assert_round_trips(Format::Protobuf, schema, &[(b"\x0a\x01\x07\x10\x07", r#"{"a":[7],"b":[7]}"#)]).await
+}
