@@ -118,12 +118,16 @@ def serve_karapace(args, _):
             time.sleep(60)
 
 
-def java_verdicts(pairs):
-    jars = WORK / f"avro-{AVRO_VERSION}"
+def java_command(source):
+    jars = WORK / f"jars-{AVRO_VERSION}"
     if not jars.exists():
         options = [f"-Davro.version={AVRO_VERSION}", f"-DoutputDirectory={jars}"]
         subprocess.run(["mvn", "-q", "-B", "-f", HERE / "pom.xml", *options, "dependency:copy-dependencies"], check=True)
-    command = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{jars}/*", HERE / "AvroVerdicts.java"]
+    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-cp", f"{jars}/*", HERE / source]
+
+
+def java_verdicts(pairs):
+    command = java_command("AvroVerdicts.java")
     lines = "".join(f"{reader}\t{writer}\n" for reader, writer in pairs)
     return subprocess.run(command, input=lines, stdout=subprocess.PIPE, text=True, check=True).stdout.split()
 
