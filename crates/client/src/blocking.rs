@@ -194,8 +194,8 @@ impl From<crate::Consumer> for Consumer {
 
 impl ConsumerBuilder<Consumer> {
     /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
-    pub fn group(self, id: &str) -> GroupConsumerBuilder<GroupConsumer> {
-        self.into_group(id)
+    pub fn group(self, id: impl AsRef<str>) -> GroupConsumerBuilder<GroupConsumer> {
+        self.into_group(id.as_ref())
     }
 }
 

@@ -70,7 +70,7 @@ async fn create_groups(bootstrap: &str, prefix: &str) -> Result<Vec<GroupConsume
     let (classic, consumer) = (("session.timeout.ms", SESSION_TIMEOUT_MS), ("group.protocol", "consumer"));
     produce(bootstrap, 0..30).await?;
     let join = async |name: &str, (key, value): (&str, &str)| {
-        let builder = Consumer::builder(bootstrap).group(&format!("{prefix}-{name}")).set(key, value);
+        let builder = Consumer::builder(bootstrap).group(format!("{prefix}-{name}")).set(key, value);
         let mut member = builder.auto_commit(false).auto_offset_reset(OffsetReset::Earliest).build()?;
         member.subscribe([TOPIC])?;
         timeout(LIMIT, member.poll()).await??;

@@ -26,8 +26,8 @@ pub struct GroupConsumerBuilder<C = GroupConsumer> {
 
 impl ConsumerBuilder {
     /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
-    pub fn group(self, id: &str) -> GroupConsumerBuilder {
-        self.into_group(id)
+    pub fn group(self, id: impl AsRef<str>) -> GroupConsumerBuilder {
+        self.into_group(id.as_ref())
     }
 }
 

@@ -258,8 +258,9 @@ pub struct ShareConsumerBuilder {
 
 impl ConsumerBuilder {
     /// Makes the consumer a member of this share group (group.id). It then reads topics as a queue.
-    pub fn share_group(self, id: &str) -> ShareConsumerBuilder {
-        let of_group = |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+    pub fn share_group(self, id: impl AsRef<str>) -> ShareConsumerBuilder {
+        let of_group =
+            |consumer| ShareConfig { group_id: id.as_ref().to_owned(), consumer, ..Default::default() };
         ShareConsumerBuilder { settings: self.settings.map(of_group) }
     }
 }
