@@ -38,6 +38,7 @@ pub use milena::record::Part;
 pub use parsed::ParsedSchema;
 pub use registry::SchemaRegistry;
 pub use schema::{Format, Reference, Schema, SchemaVersion, Version};
+pub use typed::ReadableRecord;
 #[cfg(feature = "avro")]
 pub use typed::{AvroDeserializer, AvroSerializer};
 #[cfg(feature = "json")]

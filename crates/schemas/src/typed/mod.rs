@@ -8,6 +8,7 @@ mod avro;
 mod json;
 #[cfg(feature = "protobuf")]
 mod protobuf;
+mod readable_record;
 mod readers;
 mod writers;
 
@@ -17,3 +18,4 @@ pub use avro::{AvroDeserializer, AvroSerializer};
 pub use json::{JsonDeserializer, JsonSerializer};
 #[cfg(feature = "protobuf")]
 pub use protobuf::{ProtobufDeserializer, ProtobufSerializer};
+pub use readable_record::ReadableRecord;

@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milena::ConsumerRecord;
 use milena::record::Part;
 
+use super::readable_record::ReadableRecord;
 use crate::error::{Error, ErrorKind, Result};
 use crate::parsed::ParsedSchema;
 use crate::registry::{Cache, SchemaRegistry, Weighted};
@@ -63,10 +63,11 @@ impl<P: ReadState> Readers<P> {
     #[inline]
     pub(super) async fn read<T>(
         &self,
-        record: &ConsumerRecord,
+        record: &impl ReadableRecord,
         part: Part,
         read: fn(&P, &Framed<'_>) -> Result<T>,
     ) -> Result<T> {
+        let record = &*record.to_consumer_record();
         let null = || Error::new(ErrorKind::NoSchema, "it is null: check for that before you deserialize it");
         let framed = data_of(record, part).ok_or_else(null).and_then(|data| Framed::new(record, part, data));
         let framed = framed.map_err(|error| in_record(error, record, part))?;
@@ -149,7 +150,7 @@ macro_rules! deserializer_methods {
         /// The record is at fault: it is null, has no schema id or an unknown one, is cut, or does not fit `T`. Or its schema is invalid,
         /// or has rules. Only after [`max_wait`](Self::max_wait), an error can be [unavailable](crate::Error::is_unavailable).
         #[inline]
-        pub fn value<T: $($bound)+>(&self, record: &milena::ConsumerRecord) -> impl Future<Output = Result<T>> + Send {
+        pub fn value<T: $($bound)+>(&self, record: &impl $crate::typed::readable_record::ReadableRecord) -> impl Future<Output = Result<T>> + Send {
             self.readers.read(record, Part::Value, Self::decode)
         }
 
@@ -158,7 +159,7 @@ macro_rules! deserializer_methods {
         /// # Errors
         /// The same as there.
         #[inline]
-        pub fn key<T: $($bound)+>(&self, record: &milena::ConsumerRecord) -> impl Future<Output = Result<T>> + Send {
+        pub fn key<T: $($bound)+>(&self, record: &impl $crate::typed::readable_record::ReadableRecord) -> impl Future<Output = Result<T>> + Send {
             self.readers.read(record, Part::Key, Self::decode)
         }
 

@@ -1,0 +1,44 @@
+//! [`ReadableRecord`]: the records that a deserializer accepts.
+
+use std::borrow::Cow;
+
+use milena::{ConsumerRecord, ShareRecord};
+
+/// A record that a deserializer can read: one of a consumer or, with the feature `server`, one that the embedded cluster returns.
+pub trait ReadableRecord: Sync {
+    /// Returns the record as a consumer would get it.
+    fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord>;
+}
+
+impl ReadableRecord for ConsumerRecord {
+    #[inline]
+    fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl ReadableRecord for ShareRecord {
+    #[inline]
+    fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
+        Cow::Borrowed(&**self)
+    }
+}
+
+impl<R: ReadableRecord> ReadableRecord for &R {
+    fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
+        R::to_consumer_record(self)
+    }
+}
+
+#[cfg(feature = "server")]
+impl ReadableRecord for milena_broker::StoredRecord {
+    /// A stored record does not know its topic, so an error calls its partition `partition-0`.
+    fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
+        let mut record = ConsumerRecord::new("partition", self.partition, self.offset);
+        record.timestamp = self.timestamp;
+        record.key.clone_from(&self.key);
+        record.value.clone_from(&self.value);
+        record.headers.clone_from(&self.headers);
+        Cow::Owned(record)
+    }
+}
