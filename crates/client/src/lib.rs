@@ -194,6 +194,7 @@ struct WrongUses;
 mod client_config;
 mod clock;
 mod connection;
+mod dependency;
 mod driver;
 mod error;
 mod machine;
@@ -203,7 +204,6 @@ mod receive_buffer;
 #[cfg(feature = "opentelemetry")]
 mod trace_context;
 mod transport;
-mod unavailable;
 
 pub use admin::client::{Admin, AdminBuilder};
 pub use client_config::ClientConfig;
@@ -211,6 +211,7 @@ pub use consumer::group::{GroupConsumer, GroupConsumerBuilder};
 pub use consumer::records::{ConsumerRecord, ConsumerRecords};
 pub use consumer::share::{ShareConsumer, ShareConsumerBuilder, ShareRecord};
 pub use consumer::standalone::{Consumer, ConsumerBuilder};
+pub use dependency::{DependencyError, Unavailable, dependency};
 #[doc(hidden)]
 pub use error::Advice;
 pub use error::{BoxError, Error, ErrorClass, ErrorCode, ErrorKind, Fault, Result};
@@ -220,4 +221,3 @@ pub use producer::builder::ProducerBuilder;
 pub use producer::client::Producer;
 pub use producer::delivery::Delivery;
 pub use producer::transactional::{TransactionalProducer, TransactionalProducerBuilder};
-pub use unavailable::Unavailable;

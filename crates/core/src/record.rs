@@ -97,7 +97,8 @@ impl<'a> Record<'a> {
 
     /// The maximum size in bytes of a batch with only this record.
     #[inline]
-    pub(crate) fn batch_size_upper_bound(&self) -> usize {
+    #[doc(hidden)]
+    pub fn batch_size_upper_bound(&self) -> usize {
         /// The additional bytes for the number of headers, if there are forwarded ones.
         const COUNT_MAX: usize = 5;
         let forwarded = self.forwarded_headers.map_or(0, |headers| headers.encoded_len() + COUNT_MAX);

@@ -30,7 +30,7 @@ pub use consumers::{
 };
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
-pub use processors::ProcessorPlan;
+pub use processors::{DatabasePlan, ProcessorPlan};
 pub use producers::{Habits, Placement, ProducerPlan, RecordKinds, SendStyle};
 pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;

@@ -53,7 +53,7 @@ struct Args {
 async fn main() -> Result<()> {
     let args = Args::parse();
     let Some((case, topic)) = args.case.zip(args.topic.as_deref()) else { return run_all(&args).await };
-    let builder = Consumer::builder(&args.bootstrap).group(&format!("process-{}", std::process::id()));
+    let builder = Consumer::builder(&args.bootstrap).group(format!("process-{}", std::process::id()));
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe([topic])?;
     let figures = match case {
@@ -152,7 +152,7 @@ async fn hot_key(consumer: GroupConsumer) -> Result<Value> {
             handled.push(control.metrics().get("records-succeeded-total"));
         }
     };
-    let processor = consumer.process(Order::ByKey).concurrency(CONCURRENCY as usize).drain_timeout(WAIT);
+    let processor = consumer.process(Order::ByKey).concurrency(CONCURRENCY as usize);
     let run = processor.run_until(sample, async |_| {
         sleep(WAIT).await;
         Ok(())

@@ -24,7 +24,6 @@ const RETRY: Backoff = Backoff::exponential(Duration::from_millis(100));
 /// By default, a partition may have this many waiting records for each concurrent handler.
 const WAITING_PER_HANDLER: usize = 10;
 const WAITING_RECORDS_MIN: usize = 1_000;
-const WAITING_PER_KEY: usize = 100;
 const WAITING_BYTES: usize = 16 << 20;
 /// With the next two, a shutdown fits into the 30 s that Kubernetes gives it.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,7 +61,6 @@ impl GroupConsumer {
             retry: RETRY,
             handler_timeout: None,
             waiting_records: None,
-            waiting_per_key: WAITING_PER_KEY,
             waiting_bytes: WAITING_BYTES,
             dead_letters: None,
             drain_timeout: None,
@@ -85,7 +83,6 @@ pub struct Processor {
     retry: Backoff,
     handler_timeout: Option<Duration>,
     waiting_records: Option<usize>,
-    waiting_per_key: usize,
     waiting_bytes: usize,
     dead_letters: Option<DeadLetterTopic>,
     drain_timeout: Option<Duration>,
@@ -114,14 +111,17 @@ impl Processor {
 
     /// Sets the attempts for a record (5, with pauses from 100 ms on). Later records of its key wait meanwhile.
     ///
-    /// If the handler's database is down, return an [unavailable](HandlerError::unavailable) error. It has these pauses, but uses no attempt.
+    /// The failure of a [`dependency`](crate::dependency()) uses no attempt. It has these pauses up to 2 s, and the circuit breaker limits its retries.
     pub fn retry(mut self, backoff: Backoff) -> Self {
         self.retry = backoff;
         self
     }
 
     /// Drops the future of a handler after this time, and counts that as a failed attempt. By default there is no limit.
-    /// The attempt does not count if the handler has [waited for a dependency](crate::Unavailable::wait_for), such as a schema registry.
+    ///
+    /// Only the handler's own time can use an attempt. A handler that is waiting for a [`dependency`](crate::dependency()) or a schema
+    /// registry at its timeout is retried without using one. The clock stops while the handler waits for a [`Producer`], which has its
+    /// own timeouts, and while other handlers block the thread.
     ///
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
@@ -133,8 +133,10 @@ impl Processor {
     ///
     /// A dead letter has the key, value and headers of its record, a new timestamp, and the headers `__dlq.errors.topic`, `.partition`,
     /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. While it cannot be written, its key waits.
+    /// The producer's `max.request.size` does not apply to it, but the topic's `max.message.bytes` does.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
-        self.dead_letters = Some(DeadLetterTopic { producer: producer.clone(), name: topic.into() });
+        self.dead_letters =
+            Some(DeadLetterTopic { producer: producer.without_record_size_limit(), name: topic.into() });
         self
     }
 
@@ -147,14 +149,6 @@ impl Processor {
         self
     }
 
-    /// Sets how many unfinished records one key may have until its partition pauses (100). Only for [`Order::ByKey`].
-    ///
-    /// A rebalance must run them one after the other. So this number of handlers should fit into the [`drain_timeout`](Self::drain_timeout).
-    pub fn max_waiting_per_key(mut self, records: usize) -> Self {
-        self.waiting_per_key = records;
-        self
-    }
-
     /// Sets the size of a partition's unfinished keys, values and headers at which the partition pauses (16 MiB).
     pub fn max_waiting_bytes(mut self, bytes: usize) -> Self {
         self.waiting_bytes = bytes;
@@ -163,6 +157,9 @@ impl Processor {
 
     /// Sets how long a rebalance or a shutdown waits for the records up to the highest one that has started (10 s). Then their handlers
     /// are dropped. The time can be at most a third of max.poll.interval.ms, which is the rebalance timeout.
+    ///
+    /// So that a drain ends in time, a partition pauses while the waiting records of one key would take more than a third of this
+    /// time. With slow handlers and frequent keys, a longer timeout therefore allows more concurrency.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = Some(timeout);
         self
@@ -244,18 +241,13 @@ impl Processor {
         let control = self.consumer.control();
         let config = control.handle.config();
         let default_records = self.concurrency.saturating_mul(WAITING_PER_HANDLER).max(WAITING_RECORDS_MIN);
-        let waiting_limit = WaitingLimit {
-            records: self.waiting_records.unwrap_or(default_records),
-            records_per_key: self.waiting_per_key,
-            bytes: self.waiting_bytes,
-        };
+        let waiting_records = self.waiting_records.unwrap_or(default_records);
         let zeros = [
             ("concurrency", self.concurrency == 0),
             ("attempts", self.retry.attempts == 0),
             ("handler_timeout", self.handler_timeout == Some(Duration::ZERO)),
-            ("max_waiting_records", waiting_limit.records == 0),
-            ("max_waiting_per_key", waiting_limit.records_per_key == 0),
-            ("max_waiting_bytes", waiting_limit.bytes == 0),
+            ("max_waiting_records", waiting_records == 0),
+            ("max_waiting_bytes", self.waiting_bytes == 0),
         ];
         if let Some((name, _)) = zeros.iter().find(|(_, is_zero)| *is_zero) {
             return Err(Error::config(format!("`{name}` of a processor must be more than 0")));
@@ -277,7 +269,7 @@ impl Processor {
             concurrency: self.concurrency,
             retry: self.retry,
             handler_timeout: self.handler_timeout,
-            waiting_limit,
+            waiting_limit: WaitingLimit::new(waiting_records, self.waiting_bytes, drain_timeout),
             dead_letter_topic: self.dead_letters.as_ref().map(|topic| Arc::clone(&topic.name)),
             drain_timeout,
             commit_timeout: COMMIT_TIMEOUT,

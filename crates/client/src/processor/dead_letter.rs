@@ -5,7 +5,7 @@ use std::sync::Arc;
 use milena_core::record::{Header, Record};
 
 use crate::consumer::records::ConsumerRecord;
-use crate::error::Result;
+use crate::error::{ErrorCode, Result};
 use crate::producer::client::Producer;
 
 /// A long error must not make the dead letter too large for its topic.
@@ -44,6 +44,12 @@ impl DeadLetterTopic {
         // The dead letter stays in the trace of its record, also if the processor runs in another one.
         #[cfg(feature = "opentelemetry")]
         let queued = opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());
-        queued.await?.await.map(drop)
+        match queued.await?.await {
+            Err(error) if error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
+                let size = copy.batch_size_upper_bound();
+                Err(error.context(format!("raise `max.message.bytes` of that topic to at least {size}")))
+            }
+            written => written.map(drop),
+        }
     }
 }

@@ -11,6 +11,7 @@ pub(super) struct WorkCounts {
     pub(super) unfinished: usize,
     pub(super) paused_partitions: usize,
     pub(super) oldest_admitted_at: Option<Instant>,
+    pub(super) is_breaker_open: bool,
     pub(super) successes: u64,
     pub(super) retries: u64,
     pub(super) dead_letters: u64,
@@ -19,7 +20,14 @@ pub(super) struct WorkCounts {
 impl WorkCounts {
     /// Returns the counts of a run that has ended.
     pub(super) fn totals(self) -> Self {
-        Self { in_work: 0, unfinished: 0, paused_partitions: 0, oldest_admitted_at: None, ..self }
+        Self {
+            in_work: 0,
+            unfinished: 0,
+            paused_partitions: 0,
+            oldest_admitted_at: None,
+            is_breaker_open: false,
+            ..self
+        }
     }
 
     pub(super) fn add_to(self, metrics: &mut Metrics, labels: &MetricLabels, now: Instant) {
@@ -32,6 +40,7 @@ impl WorkCounts {
             ("records-waiting", Gauge, waiting as f64, "Records that wait for their key, a free handler, a retry or their dead letter."),
             ("oldest-record-age-ms", Gauge, oldest_age, "Milliseconds since the oldest unfinished record began to wait; 0 without one."),
             ("partitions-at-bound", Gauge, self.paused_partitions as f64, "Partitions that pause, because too many of their records wait."),
+            ("circuit-breaker-open", Gauge, f64::from(self.is_breaker_open), "1 while only probes run, because a dependency is unavailable; otherwise 0."),
             ("records-succeeded-total", Counter, self.successes as f64, "Records whose handlers have succeeded."),
             ("retries-total", Counter, self.retries as f64, "Calls of a handler after a failure."),
             ("dead-letters-total", Counter, self.dead_letters as f64, "Acknowledged dead letters."),

@@ -9,13 +9,13 @@ use std::pin::pin;
 use std::task::Poll;
 
 use crate::consumer::records::ConsumerRecord;
+use crate::dependency::{Unavailable, write_with_sources};
 use crate::error::{BoxError, Error, ErrorKind};
-use crate::unavailable::Unavailable;
 
 /// Why a handler has failed, and whether a retry can help.
 ///
-/// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). If a dependency
-/// is down, use [`unavailable`](Self::unavailable). An error with the source [`Unavailable`] always counts as that. So does an
+/// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). The error
+/// of a [`dependency`](crate::dependency()) or of a schema registry that is down uses no attempt, even if you call it permanent. Nor does an
 /// [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent.
 ///
 /// ```
@@ -52,9 +52,7 @@ impl HandlerError {
         Self::new(cause.into(), Blame::Record)
     }
 
-    /// Creates an error that is not the record's fault, such as that of a database that is down. The handler is called again after a
-    /// pause, without a limit: this uses no attempt, and never leads to a dead letter.
-    pub fn unavailable(cause: impl Into<BoxError>) -> Self {
+    pub(super) fn unavailable(cause: impl Into<BoxError>) -> Self {
         Self::new(cause.into(), Blame::Dependency)
     }
 
@@ -99,9 +97,7 @@ impl<E: Into<BoxError>> From<E> for HandlerError {
 impl fmt::Display for HandlerError {
     /// Shows the sources too, because a log line or a dead letter has only this text.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.cause.fmt(f)?;
-        std::iter::successors(self.cause.source(), |&cause| cause.source())
-            .try_for_each(|source| write!(f, ": {source}"))
+        write_with_sources(&*self.cause, f)
     }
 }
 

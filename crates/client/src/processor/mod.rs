@@ -4,18 +4,22 @@
 //! in another way can use the [`OffsetTracker`] alone. Java: Spring Kafka's listener container, Confluent's parallel consumer.
 
 // `Scheduler` makes all decisions, and has no clock and no futures. `Run` passes events to it, and carries out its actions with the
-// consumer's partition readers. An `OffsetWindow` decides which offset of a partition may be committed.
+// consumer's partition readers. An `OffsetWindow` decides which offset of a partition may be committed. The `ReadyQueue`
+// chooses the record for a free slot, as far as the `CircuitBreaker` allows, and a `HandlerTimer` decides who is to blame for a timeout.
 
 mod builder;
+mod circuit_breaker;
 mod dead_letter;
 mod gauges;
 mod handler;
+mod handler_timer;
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
 pub mod observer;
 mod offset_tracker;
 mod offset_window;
 mod partition_work;
+mod ready_queue;
 mod rules;
 mod run;
 mod scheduler;

@@ -16,6 +16,8 @@ use crate::error::Result;
 
 /// A record is a slice of a fetch response, and keeps all of it in memory. After this time, the record is copied.
 const COPY_AGE: Duration = Duration::from_millis(100);
+/// The time that a handler is expected to take until the first ones of its partition have succeeded.
+const INITIAL_HANDLER_TIME: Duration = Duration::from_secs(1);
 
 /// The records that run one after the other. Keys with the same hash share a lane, which only costs concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -25,8 +27,6 @@ struct LaneId(u64);
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) record: ConsumerRecord,
-    /// Counts the records of all partitions. The lowest number starts first, so that commits follow the work closely.
-    pub(super) number: u64,
     pub(super) admitted_at: Instant,
     pub(super) failures: u32,
     /// The calls that have failed because a dependency was down. They use no attempts.
@@ -89,17 +89,30 @@ struct Lanes {
     key_hasher: RandomState,
     /// The lanes that have unfinished records.
     queues: HashMap<LaneId, LaneQueue>,
-    /// The key that has reached its bound. No record enters meanwhile, so there is at most one.
-    full: Option<LaneId>,
+    /// The lane of the newest record and its length, if that length can pause the partition.
+    newest: Option<(LaneId, u32)>,
+    /// The time of the slowest recent handler that has succeeded.
+    handler_time: Duration,
 }
 
 #[derive(Debug)]
 struct LaneQueue {
     last: Place,
-    len: usize,
+    len: u32,
+    /// Whether its first record has met an outage.
+    is_unavailable: bool,
 }
 
 impl Lanes {
+    /// Whether a drain could not finish the newest record in time, so that no later record may enter.
+    ///
+    /// A drain must finish every record before the highest one that has started, and those of one key run one after the other. Suppose
+    /// that handlers take 200 ms and 100 records of a key wait. If a later record with another key started now, a drain would need 20 s
+    /// to commit it. Looking at the newest record is enough, because each earlier one has passed this check when it was the newest.
+    fn is_too_long(&self, limit: Duration) -> bool {
+        self.newest.is_some_and(|(_, len)| len > 1 && self.handler_time.saturating_mul(len) > limit)
+    }
+
     fn lane_of(&self, record: &ConsumerRecord) -> Option<LaneId> {
         match self.order {
             Order::ByKey => record.key.as_deref().map(|key| LaneId(self.key_hasher.hash_one(key))),
@@ -117,7 +130,8 @@ impl PartitionWork {
                 order,
                 key_hasher: RandomState::default(),
                 queues: HashMap::default(),
-                full: None,
+                newest: None,
+                handler_time: INITIAL_HANDLER_TIME,
             },
             unfinished: 0,
             bytes: 0,
@@ -131,18 +145,19 @@ impl PartitionWork {
     }
 
     pub(super) fn has_room(&self, limit: WaitingLimit) -> bool {
-        self.window.len() < limit.records && self.bytes < limit.bytes && self.lanes.full.is_none()
+        self.window.len() < limit.records
+            && self.bytes < limit.bytes
+            && !self.lanes.is_too_long(limit.time_per_key)
     }
 
     /// Adds the next polled record, if there is one. Returns its place if no earlier record of its lane is unfinished.
     #[inline]
-    pub(super) fn admit(&mut self, number: u64, limit: WaitingLimit, now: Instant) -> Result<Option<Place>> {
+    pub(super) fn admit(&mut self, now: Instant) -> Result<Option<Place>> {
         let (mut lane, mut bytes) = (None, 0);
         let admitted = self.window.admit(|record| {
             (lane, bytes) = (self.lanes.lane_of(&record), size_of_record(&record));
             Job {
                 record,
-                number,
                 admitted_at: now,
                 failures: 0,
                 outages: 0,
@@ -154,12 +169,14 @@ impl PartitionWork {
         let Some(place) = admitted? else { return Ok(None) };
         self.unfinished += 1;
         self.bytes += bytes;
+        self.lanes.newest = None;
         let Some(lane) = lane else { return Ok(Some(place)) };
-        let queue = self.lanes.queues.entry(lane).or_insert(LaneQueue { last: place, len: 0 });
+        let queue =
+            self.lanes.queues.entry(lane).or_insert(LaneQueue { last: place, len: 0, is_unavailable: false });
         let predecessor = Some(std::mem::replace(&mut queue.last, place)).filter(|_| queue.len > 0);
         queue.len += 1;
-        if queue.len >= limit.records_per_key && self.lanes.order == Order::ByKey {
-            self.lanes.full = Some(lane);
+        if !queue.is_unavailable && self.lanes.order == Order::ByKey {
+            self.lanes.newest = Some((lane, queue.len));
         }
         let Some(predecessor) = predecessor.and_then(|place| self.window.get_mut(place)) else {
             return Ok(Some(place));
@@ -168,20 +185,45 @@ impl PartitionWork {
         Ok(None)
     }
 
-    /// Marks a record as finished. Returns the next record of its lane, with its number.
+    /// Marks a record as finished. Returns the next record of its lane.
     #[inline]
-    pub(super) fn finish(&mut self, place: Place) -> Option<(Place, u64)> {
+    pub(super) fn finish(&mut self, place: Place) -> Option<Place> {
         let job = self.window.finish(place)?;
         self.unfinished -= 1;
         self.bytes -= size_of_record(&job.record);
         if let Entry::Occupied(mut queue) = self.lanes.queues.entry(job.lane?) {
-            self.lanes.full.take_if(|full| full == queue.key());
+            if let Some((lane, len)) = &mut self.lanes.newest
+                && lane == queue.key()
+            {
+                *len -= 1;
+            }
+            queue.get_mut().is_unavailable = false;
             queue.get_mut().len -= 1;
             if queue.get().len == 0 {
                 queue.remove();
             }
         }
-        Some((job.successor?, self.window.get_mut(job.successor?)?.number))
+        job.successor
+    }
+
+    /// Notes the time of a handler that has succeeded. The estimate rises at once, and falls by an eighth with each faster handler.
+    #[inline]
+    pub(super) fn note_handler_time(&mut self, time: Duration) {
+        self.lanes.handler_time = time.max(self.lanes.handler_time / 8 * 7);
+    }
+
+    /// Notes that the call for a record has met an outage, and returns how many it has met.
+    pub(super) fn note_outage(&mut self, place: Place) -> Option<u32> {
+        let job = self.window.get_mut(place)?;
+        job.outages = job.outages.saturating_add(1);
+        // No drain can finish this lane while its dependency is down, however short it is. So its length need not stop the other keys.
+        if let Some(lane) = job.lane
+            && let Some(queue) = self.lanes.queues.get_mut(&lane)
+        {
+            queue.is_unavailable = true;
+            self.lanes.newest.take_if(|(newest, _)| *newest == lane);
+        }
+        Some(job.outages)
     }
 
     /// Copies the records that have waited for some time, so that the bound in bytes limits their memory.

@@ -12,11 +12,11 @@ use tokio::task::coop;
 use super::gauges::WorkCounts;
 #[cfg(feature = "simulation")]
 use super::observer::{ProcessorEvent, ProcessorObserver};
-use super::scheduler::{Action, ReaderId, Scheduler, Task, TaskId, TaskOutcome};
+use super::ready_queue::ReaderId;
+use super::scheduler::{Action, Scheduler, Task, TaskId, TaskOutcome};
 use super::task_pool::{TaskPool, WakeQueue};
 use crate::consumer::group::{GroupControl, PartitionReader, Partitions};
 use crate::error::Result;
-use crate::unavailable::Unavailable;
 
 /// A turn polls woken tasks, and then starts new ones. Each half has these limits, so that neither hides the other, or a revocation.
 const POLLS_MAX: usize = 120;
@@ -146,7 +146,7 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         let mut has_more = self.run_actions(now);
         has_more |= self.poll_woken_tasks(cx);
         let now = self.start_tasks(start);
-        self.poll_overdue_tasks(now);
+        let now = self.poll_overdue_tasks(now);
         self.scheduler.advance(now);
         has_more |= self.run_actions(now);
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner) = self.scheduler.counts();
@@ -211,12 +211,14 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
 
     /// Returns whether more tasks may be woken.
     fn poll_woken_tasks(&mut self, cx: &Context<'_>) -> bool {
-        let end_at = self.control.clock.now() + POLL_TIME_MAX;
+        let mut now = self.control.clock.now();
+        let end_at = now + POLL_TIME_MAX;
         for _ in 0..POLLS_MAX {
             let Some(index) = self.tasks.next_woken(cx) else { return false };
-            let outcome = Unavailable::watch(|| self.tasks.poll(index));
+            let outcome = self.tasks.poll(index);
+            now = self.note_poll(TaskId(index), outcome, now);
             // When tokio's budget is used up, the next handlers could not work, and would lose their places in the queue.
-            if self.note_poll(TaskId(index), outcome) >= end_at || !coop::has_budget_remaining() {
+            if now >= end_at || !coop::has_budget_remaining() {
                 break;
             }
         }
@@ -233,31 +235,31 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
                 break;
             }
             let Some((id, task)) = self.scheduler.next_task(now) else { break };
-            let outcome = Unavailable::watch(|| self.tasks.start(id.0, start(task)));
-            now = self.note_poll(id, outcome);
+            let outcome = self.tasks.start(id.0, start(task));
+            now = self.note_poll(id, outcome, now);
         }
         now
     }
 
-    fn poll_overdue_tasks(&mut self, now: Instant) {
+    /// Returns the time afterwards.
+    fn poll_overdue_tasks(&mut self, mut now: Instant) -> Instant {
         for id in self.scheduler.overdue_tasks(now) {
-            let poll =
-                coop::unconstrained(poll_fn(|_| Poll::Ready(Unavailable::watch(|| self.tasks.poll(id.0)))));
+            let poll = coop::unconstrained(poll_fn(|_| Poll::Ready(self.tasks.poll(id.0))));
             let polled = pin!(poll).poll(&mut Context::from_waker(Waker::noop()));
             if let Poll::Ready(outcome) = polled {
-                self.note_poll(id, outcome);
+                now = self.note_poll(id, outcome, now);
             }
         }
+        now
     }
 
     /// Returns the time after the poll of a task.
     #[inline]
-    fn note_poll(&mut self, task: TaskId, (outcome, has_waited): (Option<TaskOutcome>, bool)) -> Instant {
+    fn note_poll(&mut self, task: TaskId, outcome: Option<TaskOutcome>, began_at: Instant) -> Instant {
         let now = self.control.clock.now();
+        self.scheduler.note_poll(task, &(began_at..now), self.tasks.wait_cause(task.0));
         if let Some(outcome) = outcome {
             self.scheduler.complete_task(task, outcome, now);
-        } else if has_waited {
-            self.scheduler.note_dependency_wait(task);
         }
         now
     }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,26 +11,26 @@ use milena_core::time::Instant;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
+use super::circuit_breaker::{BreakerState, CircuitBreaker};
 use super::dead_letter::DeadLetter;
 use super::gauges::WorkCounts;
 use super::handler::HandlerError;
+use super::handler_timer::{BlockedTime, HandlerTimer};
 use super::offset_window::Place;
 use super::partition_work::{PartitionWork, PendingDeadLetter, WorkPhase};
+use super::ready_queue::{CallKind, JobId, ReaderId, ReadyQueue};
 use super::rules::{Backoff, Rules};
 use super::task_pool::Slots;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, HandledPosition};
+use crate::dependency::WaitCause;
 use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
 
 /// The pauses between the writes of a dead letter.
 const DEAD_LETTER_RETRY: Backoff = Backoff::exponential(Duration::from_millis(100)).attempts(u32::MAX);
 /// The pause before the last commit of a partition is sent again.
 const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
-/// If a timeout is noticed later than this, the thread was held up. The executor then gets this time to notice what has arrived meanwhile.
-const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
-
-/// A partition with a reader. Its index is used again after [`Action::Release`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ReaderId(pub(super) usize);
+/// The longest backoff after an outage. The circuit breaker limits these retries, and a longer backoff would only delay the recovery.
+const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// A task in work. Its index is used again when it has completed, or after [`Action::Cancel`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,57 +67,43 @@ pub(super) enum Action {
     Release(ReaderId),
 }
 
-/// An unfinished record. The oldest one is the lowest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct JobId {
-    number: u64,
-    reader: ReaderId,
-    place: Place,
-}
-
 /// The records that are first in their lanes, and do not run.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct JobQueues {
-    /// Records that have not waited for another one. They arrive sorted, so most records need no heap.
-    fresh: VecDeque<JobId>,
-    unblocked: BinaryHeap<Reverse<JobId>>,
+    ready: ReadyQueue,
     /// They do not count for the concurrency. Otherwise a dead-letter topic without a leader would stop all keys.
     dead_letters: VecDeque<JobId>,
-    /// Records in the pause before a retry, with its end.
-    delayed: BinaryHeap<Reverse<(Instant, JobId)>>,
+    /// Records in the backoff before a retry, with its end.
+    delayed: BinaryHeap<Reverse<(Instant, JobId, TaskKind)>>,
 }
 
 impl JobQueues {
-    fn pop_oldest(&mut self) -> Option<JobId> {
-        match (self.fresh.front(), self.unblocked.peek()) {
-            (Some(fresh), Some(Reverse(unblocked))) if fresh < unblocked => self.fresh.pop_front(),
-            (_, Some(_)) => self.unblocked.pop().map(|Reverse(job)| job),
-            (_, None) => self.fresh.pop_front(),
-        }
-    }
-
     fn remove_reader(&mut self, reader: ReaderId) {
-        self.fresh.retain(|job| job.reader != reader);
-        self.unblocked.retain(|Reverse(job)| job.reader != reader);
+        self.ready.reset_reader(reader);
         self.dead_letters.retain(|job| job.reader != reader);
-        self.delayed.retain(|Reverse((_, job))| job.reader != reader);
+        self.delayed.retain(|Reverse((_, job, _))| job.reader != reader);
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum TaskKind {
+    Handler(CallKind),
+    DeadLetter,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct RunningTask {
     job: JobId,
-    is_handler: bool,
-    timeout_at: Instant,
-    has_had_grace: bool,
-    /// If so, its timeout is not the record's fault.
-    has_waited_for_dependency: bool,
+    kind: TaskKind,
+    started_at: Instant,
+    /// None if the task has no timeout.
+    timer: Option<HandlerTimer>,
 }
 
 #[derive(Debug)]
 struct RunningTasks {
     slots: Slots<RunningTask>,
-    handlers: usize,
+    blocked: BlockedTime,
     /// No handler times out before this.
     first_timeout_at: Instant,
 }
@@ -165,7 +152,7 @@ pub(super) struct Scheduler {
     actions: VecDeque<Action>,
     /// The result of the run, from the start of its shutdown on.
     ending: Option<Result<()>>,
-    last_number: u64,
+    breaker: CircuitBreaker,
     totals: WorkCounts,
     rng: SmallRng,
 }
@@ -174,15 +161,24 @@ pub(super) struct Scheduler {
 impl Scheduler {
     pub(super) fn new(rules: Rules, seed: u64) -> Self {
         let due_at = rules.next_commit_at(Instant::ORIGIN);
+        let concurrency = rules.concurrency;
         Self {
             rules,
             partitions: Slots::new(),
-            queues: JobQueues::default(),
-            tasks: RunningTasks { slots: Slots::new(), handlers: 0, first_timeout_at: Instant::FAR_FUTURE },
+            queues: JobQueues {
+                ready: ReadyQueue::new(concurrency),
+                dead_letters: VecDeque::new(),
+                delayed: BinaryHeap::new(),
+            },
+            tasks: RunningTasks {
+                slots: Slots::new(),
+                blocked: BlockedTime::new(),
+                first_timeout_at: Instant::FAR_FUTURE,
+            },
             commits: CommitSchedule { is_in_flight: false, due_at },
             actions: VecDeque::new(),
             ending: None,
-            last_number: 0,
+            breaker: CircuitBreaker::new(concurrency),
             totals: WorkCounts::default(),
             rng: SmallRng::seed_from_u64(seed),
         }
@@ -194,7 +190,10 @@ impl Scheduler {
 
     pub(super) fn add_reader(&mut self, partition: TopicPartition) -> ReaderId {
         let phase = if self.ending.is_some() { WorkPhase::Done } else { WorkPhase::Reading };
-        ReaderId(self.partitions.insert((partition, PartitionWork::new(self.rules.order, phase))))
+        let reader =
+            ReaderId(self.partitions.insert((partition, PartitionWork::new(self.rules.order, phase))));
+        self.queues.ready.reset_reader(reader);
+        reader
     }
 
     /// Whether the caller must poll this reader.
@@ -214,6 +213,16 @@ impl Scheduler {
 
     /// Ends the run because a partition cannot be read. Its records before the error are finished, so that the commit shows its offset.
     pub(super) fn fail_reader(&mut self, reader: ReaderId, error: Error, now: Instant) {
+        // The broker could not read its log, and the consumer fetches the same offset again.
+        if error.kind() == ErrorKind::Corrupt
+            && error.is_retriable()
+            && let Some(work) = self.work(reader)
+            && work.is_polling
+        {
+            tracing::warn!(%error, "a fetch has failed: the processor waits for the next one");
+            work.is_polling = false;
+            return;
+        }
         self.begin_drain(reader, |work| work.window.end(), now);
         self.stop(Err(error), now);
     }
@@ -254,19 +263,19 @@ impl Scheduler {
         let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
         if work.phase == WorkPhase::Reading {
             work.phase = WorkPhase::Draining { limit: limit(work), deadline: now + self.rules.drain_timeout };
-            let own = self.queues.delayed.iter().filter(|Reverse((_, job))| job.reader == reader);
-            own.for_each(|Reverse((at, job))| work.note_delay(job.place, *at));
+            let own = self.queues.delayed.iter().filter(|Reverse((_, job, _))| job.reader == reader);
+            own.for_each(|Reverse((at, job, _))| work.note_delay(job.place, *at));
         }
     }
 
     fn cancel_work(&mut self, reader: ReaderId) {
-        self.queues.remove_reader(reader);
         for index in 0..self.tasks.slots.capacity() {
             if self.tasks.slots.get_mut(index).is_some_and(|task| task.job.reader == reader) {
                 self.end_task(TaskId(index));
                 self.actions.push_back(Action::Cancel(TaskId(index)));
             }
         }
+        self.queues.remove_reader(reader);
     }
 
     #[cfg(feature = "simulation")]
@@ -284,98 +293,124 @@ impl Scheduler {
 impl Scheduler {
     /// Whether [`next_task`](Self::next_task) may have a task.
     pub(super) fn has_ready_jobs(&self) -> bool {
-        let JobQueues { fresh, unblocked, dead_letters, .. } = &self.queues;
-        !dead_letters.is_empty()
-            || self.tasks.handlers < self.rules.concurrency && !(fresh.is_empty() && unblocked.is_empty())
+        !self.queues.dead_letters.is_empty() || self.queues.ready.peek(&self.breaker).is_some()
     }
 
     /// Returns the next task that the caller must start now.
     #[inline]
     pub(super) fn next_task(&mut self, now: Instant) -> Option<(TaskId, Task)> {
-        while self.has_ready_jobs() {
-            let id = self.queues.dead_letters.pop_front().or_else(|| self.queues.pop_oldest())?;
-            let Some((_, work)) = self.partitions.get_mut(id.reader.0) else { continue };
-            let may_start = work.may_start(id.place);
-            let Some(job) = work.window.get_mut(id.place).filter(|_| may_start) else { continue };
-            let (record, is_handler) = (job.record.clone(), job.dead_letter.is_none());
-            let (task, timeout) = match &job.dead_letter {
-                None => {
-                    self.totals.retries += u64::from(job.failures > 0 || job.outages > 0);
-                    (Task::Handle(record), self.rules.handler_timeout)
-                }
-                Some(pending) => {
-                    let letter =
-                        DeadLetter { record, attempts: job.failures, message: pending.message.clone() };
-                    (Task::WriteDeadLetter(Box::new(letter)), None)
-                }
-            };
-            work.running += 1;
-            work.started_until = work.started_until.max(id.place.next());
-            let timeout_at = timeout.map_or(Instant::FAR_FUTURE, |timeout| now + timeout);
-            self.tasks.handlers += usize::from(is_handler);
-            self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(timeout_at);
-            return Some((
-                TaskId(self.tasks.slots.insert(RunningTask {
-                    job: id,
-                    is_handler,
-                    timeout_at,
-                    has_had_grace: false,
-                    has_waited_for_dependency: false,
-                })),
-                task,
-            ));
+        while let Some(job) = self.queues.dead_letters.pop_front() {
+            if let Some(started) = self.start_task(job, TaskKind::DeadLetter, now) {
+                return Some(started);
+            }
         }
-        None
+        loop {
+            let call = self.queues.ready.peek(&self.breaker)?;
+            let job = self.queues.ready.pop(call, &mut self.rng)?;
+            if let Some(started) = self.start_task(job, TaskKind::Handler(call.kind), now) {
+                if call.is_limited() {
+                    self.breaker.note_limited_call(now);
+                }
+                return Some(started);
+            }
+        }
     }
 
-    pub(super) fn note_dependency_wait(&mut self, task: TaskId) {
-        self.tasks.slots.get_mut(task.0).into_iter().for_each(|task| task.has_waited_for_dependency = true);
+    /// Returns None if the drain of the partition leaves the record to the next owner.
+    #[inline]
+    fn start_task(&mut self, id: JobId, kind: TaskKind, now: Instant) -> Option<(TaskId, Task)> {
+        let work = self.work(id.reader).filter(|work| work.may_start(id.place))?;
+        let job = work.window.get_mut(id.place)?;
+        let record = job.record.clone();
+        let task = match &job.dead_letter {
+            None => Task::Handle(record),
+            Some(pending) => {
+                let letter = DeadLetter { record, attempts: job.failures, message: pending.message.clone() };
+                Task::WriteDeadLetter(Box::new(letter))
+            }
+        };
+        work.running += 1;
+        work.started_until = work.started_until.max(id.place.next());
+        let mut running = RunningTask { job: id, kind, started_at: now, timer: None };
+        if let TaskKind::Handler(call) = kind {
+            self.queues.ready.take_slot(id.reader, call);
+            self.totals.retries += u64::from(call != CallKind::First);
+            if let Some(timeout) = self.rules.handler_timeout {
+                running.timer = Some(HandlerTimer::start(now, &self.tasks.blocked));
+                self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(now + timeout);
+            }
+        }
+        Some((TaskId(self.tasks.slots.insert(running)), task))
     }
 
-    fn end_task(&mut self, task: TaskId) -> Option<JobId> {
-        let RunningTask { job, is_handler, .. } = self.tasks.slots.remove(task.0)?;
-        self.tasks.handlers -= usize::from(is_handler);
-        self.work(job.reader)?.running -= 1;
-        Some(job)
+    /// Notes when a task was polled, and what it waits for afterwards.
+    #[inline]
+    pub(super) fn note_poll(&mut self, task: TaskId, poll: &Range<Instant>, waits_for: WaitCause) {
+        let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
+        if let Some(timeout) = self.rules.handler_timeout
+            && let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(task.0)
+        {
+            timer.note_poll(poll, waits_for, blocked);
+            *first_timeout_at = timer.timeout_at(timeout, blocked).min(*first_timeout_at);
+        } else {
+            blocked.note_poll(poll);
+        }
+    }
+
+    #[inline]
+    fn end_task(&mut self, task: TaskId) -> Option<RunningTask> {
+        let task = self.tasks.slots.remove(task.0)?;
+        if let TaskKind::Handler(call) = task.kind {
+            self.queues.ready.free_slot(task.job.reader, call);
+        }
+        self.work(task.job.reader)?.running -= 1;
+        Some(task)
     }
 
     #[inline]
     pub(super) fn complete_task(&mut self, task: TaskId, outcome: TaskOutcome, now: Instant) {
-        let Some(job) = self.end_task(task) else { return };
+        let Some(RunningTask { job, kind, started_at, .. }) = self.end_task(task) else { return };
+        let Some((_, work)) = self.partitions.get_mut(job.reader.0) else { return };
         match outcome {
-            TaskOutcome::Handled(Ok(())) => self.totals.successes += 1,
+            TaskOutcome::Handled(Ok(())) => {
+                self.totals.successes += 1;
+                self.breaker.note_success(kind == TaskKind::Handler(CallKind::AfterOutage), now);
+                self.queues.ready.set_failing(job.reader, false);
+                work.note_handler_time(now - started_at);
+            }
             TaskOutcome::Written(Ok(())) => self.totals.dead_letters += 1,
+            TaskOutcome::Handled(Err(error)) if error.is_unavailable() => {
+                return self.handle_outage(job, &error, now);
+            }
             TaskOutcome::Handled(Err(error)) => return self.handle_failure(job, &error, now),
             TaskOutcome::Written(Err(error)) => return self.handle_failed_write(job, error, now),
         }
-        if let Some((place, number)) = self.work(job.reader).and_then(|work| work.finish(job.place)) {
-            self.queues.unblocked.push(Reverse(JobId { number, place, ..job }));
+        if let Some(place) = work.finish(job.place) {
+            self.queues.ready.push_untried(JobId { place, ..job });
         }
+    }
+
+    #[cold]
+    fn handle_outage(&mut self, id: JobId, error: &HandlerError, now: Instant) {
+        let Some(outages) = self.work(id.reader).and_then(|work| work.note_outage(id.place)) else { return };
+        self.breaker.note_outage(error, now);
+        self.queues.ready.set_failing(id.reader, true);
+        let pause =
+            self.rules.retry.attempts(u32::MAX).pause_after(outages, &mut self.rng).unwrap_or_default();
+        self.delay(id, TaskKind::Handler(CallKind::AfterOutage), now + pause.min(OUTAGE_BACKOFF_MAX));
     }
 
     #[cold]
     fn handle_failure(&mut self, id: JobId, error: &HandlerError, now: Instant) {
         let Some((partition, work)) = self.partitions.get_mut(id.reader.0) else { return };
         let Some(job) = work.window.get_mut(id.place) else { return };
-        if error.is_unavailable() {
-            job.outages = job.outages.saturating_add(1);
-            let pause = self
-                .rules
-                .retry
-                .attempts(u32::MAX)
-                .pause_after(job.outages, &mut self.rng)
-                .unwrap_or_default();
-            let offset = job.record.offset;
-            tracing::warn!(%partition, offset, %error, "a dependency of a handler is unavailable: retrying in {pause:?}");
-            return self.delay(id, now + pause);
-        }
         job.failures = job.failures.saturating_add(1);
         let (offset, attempts) = (job.record.offset, job.failures);
         if let Some(pause) =
             self.rules.retry.pause_after(attempts, &mut self.rng).filter(|_| !error.is_permanent())
         {
             tracing::info!(%partition, offset, attempts, %error, "a handler has failed: retrying in {pause:?}");
-            return self.delay(id, now + pause);
+            return self.delay(id, TaskKind::Handler(CallKind::AfterFailure), now + pause);
         }
         let reason = match &self.rules.dead_letter_topic {
             None => "the processor has no dead-letter topic",
@@ -404,7 +439,7 @@ impl Scheduler {
         let pause = DEAD_LETTER_RETRY.pause_after(pending.failed_writes, &mut self.rng);
         if let Some(pause) = pause.filter(|_| error.is_retriable()) {
             tracing::warn!(%partition, offset, %error, "a dead letter cannot be written: retrying in {pause:?}");
-            return self.delay(id, now + pause);
+            return self.delay(id, TaskKind::DeadLetter, now + pause);
         }
         let topic = self.rules.dead_letter_topic.as_ref().map_or("", Arc::as_ref);
         let context = format!(
@@ -415,8 +450,8 @@ impl Scheduler {
         self.give_up(id, error, now);
     }
 
-    fn delay(&mut self, job: JobId, until: Instant) {
-        self.queues.delayed.push(Reverse((until, job)));
+    fn delay(&mut self, job: JobId, next: TaskKind, until: Instant) {
+        self.queues.delayed.push(Reverse((until, job, next)));
         self.work(job.reader).into_iter().for_each(|work| work.note_delay(job.place, until));
     }
 
@@ -432,15 +467,16 @@ impl Scheduler {
     /// Handles the time that has passed, and the effects of the last events.
     pub(super) fn advance(&mut self, now: Instant) {
         self.time_out_handlers(now);
-        while let Some(&Reverse((at, id))) = self.queues.delayed.peek()
+        self.breaker.advance(now);
+        while let Some(&Reverse((at, id, next))) = self.queues.delayed.peek()
             && at <= now
         {
             self.queues.delayed.pop();
             let job = self.work(id.reader).and_then(|work| work.window.get_mut(id.place));
-            if job.is_some_and(|job| job.dead_letter.is_some()) {
-                self.queues.dead_letters.push_back(id);
-            } else {
-                self.queues.unblocked.push(Reverse(id));
+            let outages = job.map_or(0, |job| job.outages);
+            match next {
+                TaskKind::Handler(call) => self.queues.ready.push_retry(id, call, outages),
+                TaskKind::DeadLetter => self.queues.dead_letters.push_back(id),
             }
         }
         let readers = (0..self.partitions.capacity()).map(ReaderId);
@@ -458,10 +494,20 @@ impl Scheduler {
 
     /// Returns the handlers whose time is over. The caller polls them once more before [`advance`](Self::advance): their results may be there.
     pub(super) fn overdue_tasks(&mut self, now: Instant) -> Vec<TaskId> {
-        let count = if now < self.tasks.first_timeout_at { 0 } else { self.tasks.slots.capacity() };
-        let is_overdue =
-            |index: &usize| self.tasks.slots.get_mut(*index).is_some_and(|task| now >= task.timeout_at);
-        (0..count).filter(is_overdue).map(TaskId).collect()
+        let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
+        let mut overdue = Vec::new();
+        let Some(timeout) = self.rules.handler_timeout.filter(|_| now >= *first_timeout_at) else {
+            return overdue;
+        };
+        for index in 0..slots.capacity() {
+            if let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(index)
+                && now >= timer.timeout_at(timeout, blocked)
+            {
+                timer.grant_grace(timeout, blocked, now);
+                overdue.push(TaskId(index));
+            }
+        }
+        overdue
     }
 
     fn time_out_handlers(&mut self, now: Instant) {
@@ -470,17 +516,17 @@ impl Scheduler {
         };
         self.tasks.first_timeout_at = Instant::FAR_FUTURE;
         for id in (0..self.tasks.slots.capacity()).map(TaskId) {
-            let Some(task) = self.tasks.slots.get_mut(id.0) else { continue };
-            if now > task.timeout_at + TIMEOUT_GRACE && !std::mem::replace(&mut task.has_had_grace, true) {
-                task.timeout_at = now + TIMEOUT_GRACE;
-            }
-            if now < task.timeout_at {
-                self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(task.timeout_at);
+            let Some(RunningTask { timer: Some(timer), .. }) = self.tasks.slots.get_mut(id.0) else {
+                continue;
+            };
+            let timeout_at = timer.timeout_at(timeout, &self.tasks.blocked);
+            if now < timeout_at {
+                self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(timeout_at);
                 continue;
             }
             self.actions.push_back(Action::Cancel(id));
             let text = format!("the handler has timed out after {timeout:?}");
-            let error = if task.has_waited_for_dependency {
+            let error = if timer.waits_for_dependency() {
                 HandlerError::unavailable(text)
             } else {
                 HandlerError::retriable(text)
@@ -497,10 +543,8 @@ impl Scheduler {
             && work.has_room(self.rules.waiting_limit)
             && work.phase == WorkPhase::Reading
         {
-            self.last_number += 1;
-            let number = self.last_number;
-            match work.admit(number, self.rules.waiting_limit, now) {
-                Ok(Some(place)) => self.queues.fresh.push_back(JobId { number, reader, place }),
+            match work.admit(now) {
+                Ok(Some(place)) => self.queues.ready.push_untried(JobId { reader, place }),
                 Ok(None) => {}
                 Err(error) => return self.fail_reader(reader, error, now),
             }
@@ -511,10 +555,9 @@ impl Scheduler {
     fn store_and_poll(&mut self, reader: ReaderId) {
         let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
         self.actions.extend(work.window.take_advance().map(|position| Action::Store(reader, position)));
-        // More records would only wait, and a large queue does not fit into the CPU's cache.
-        let is_busy = self.queues.fresh.len() + self.queues.unblocked.len() > self.rules.concurrency;
-        let wants_records =
-            !is_busy && work.phase == WorkPhase::Reading && work.has_room(self.rules.waiting_limit);
+        let wants_records = !self.queues.ready.has_enough(reader)
+            && work.phase == WorkPhase::Reading
+            && work.has_room(self.rules.waiting_limit);
         if wants_records && !work.window.has_polled() && !std::mem::replace(&mut work.is_polling, true) {
             self.actions.push_back(Action::Poll(reader));
         }
@@ -601,12 +644,20 @@ impl Scheduler {
             WorkPhase::Committing { send_at, deadline } => Some(send_at.min(deadline)),
             WorkPhase::Reading | WorkPhase::Done => None,
         });
-        let retry_at = self.queues.delayed.peek().map(|Reverse((at, _))| *at);
-        deadlines.chain(retry_at).fold(self.tasks.first_timeout_at.min(self.commit_at()), Instant::min)
+        let retry_at = self.queues.delayed.peek().map(|Reverse((at, ..))| *at);
+        let limited_call_at = self.breaker.next_timeout().filter(|_| !self.queues.ready.is_empty());
+        deadlines
+            .chain(retry_at)
+            .chain(limited_call_at)
+            .fold(self.tasks.first_timeout_at.min(self.commit_at()), Instant::min)
     }
 
     pub(super) fn counts(&self) -> WorkCounts {
-        let mut counts = WorkCounts { in_work: self.tasks.handlers, ..self.totals };
+        let mut counts = WorkCounts {
+            in_work: self.queues.ready.running(),
+            is_breaker_open: self.breaker.state() == BreakerState::Open,
+            ..self.totals
+        };
         for (_, work) in self.partitions.iter() {
             counts.unfinished += work.unfinished;
             counts.paused_partitions += usize::from(!work.has_room(self.rules.waiting_limit));

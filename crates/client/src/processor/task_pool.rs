@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
+use crate::dependency::{OpenWaits, WaitCause};
+
 /// Values with small indexes. A new value gets the index that was freed last.
 #[derive(Debug)]
 pub(super) struct Slots<T> {
@@ -119,12 +121,13 @@ impl WakeQueue {
 /// Futures by their index.
 pub(super) struct TaskPool<F> {
     futures: Vec<Pin<Box<Option<F>>>>,
+    waits: Vec<Option<OpenWaits>>,
     wakes: WakeQueue,
 }
 
 impl<F> TaskPool<F> {
     pub(super) fn new() -> Self {
-        Self { futures: Vec::new(), wakes: WakeQueue::default() }
+        Self { futures: Vec::new(), waits: Vec::new(), wakes: WakeQueue::default() }
     }
 }
 
@@ -134,7 +137,10 @@ impl<F: Future> TaskPool<F> {
     pub(super) fn start(&mut self, index: usize, future: F) -> Option<F::Output> {
         if index >= self.futures.len() {
             self.futures.resize_with(index + 1, || Box::pin(None));
+            self.waits.resize_with(index + 1, || None);
         }
+        // The previous future may have passed a wait on to another task. That wait must not count for this one.
+        self.waits[index].take_if(|waits| waits.cause() != WaitCause::OwnWork);
         self.futures[index].set(Some(future));
         self.poll(index)
     }
@@ -147,11 +153,16 @@ impl<F: Future> TaskPool<F> {
     #[inline]
     pub(super) fn poll(&mut self, index: usize) -> Option<F::Output> {
         let mut cx = Context::from_waker(self.wakes.waker(index));
-        let Poll::Ready(output) = self.futures[index].as_mut().as_pin_mut()?.poll(&mut cx) else {
+        let future = self.futures[index].as_mut().as_pin_mut()?;
+        let Poll::Ready(output) = OpenWaits::collect(&mut self.waits[index], || future.poll(&mut cx)) else {
             return None;
         };
         self.cancel(index);
         Some(output)
+    }
+
+    pub(super) fn wait_cause(&self, index: usize) -> WaitCause {
+        self.waits[index].as_ref().map_or(WaitCause::OwnWork, OpenWaits::cause)
     }
 
     pub(super) fn cancel(&mut self, index: usize) {

@@ -18,6 +18,7 @@ use milena_protocol::records::Headers;
 use super::delivery::{Deliveries, Delivery};
 use super::extensions::{Interceptors, Partitioner};
 use crate::clock::Clock;
+use crate::dependency::WaitMark;
 use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::metadata::MetadataWatch;
@@ -49,6 +50,8 @@ pub struct Producer {
     pub(crate) clock: Arc<Clock>,
     pub(super) driver: DriverHandle,
     max_block: Duration,
+    /// Larger records are refused. It is max.request.size, except for dead letters.
+    max_record_size: usize,
     /// None for most producers, so that they need only one check.
     pub(super) extensions: Option<Arc<Extensions>>,
     /// Closes the producer when its last clone is dropped.
@@ -103,7 +106,14 @@ impl Producer {
     pub(super) fn new(shared: Arc<ProducerShared>, clock: Arc<Clock>, driver: DriverHandle) -> Self {
         let max_block = shared.config().max_block;
         let closer = Arc::new(Closer { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
-        Self { shared, clock, driver, max_block, extensions: None, _closer: closer }
+        let max_record_size = shared.config().max_request_size;
+        Self { shared, clock, driver, max_block, max_record_size, extensions: None, _closer: closer }
+    }
+
+    /// Returns a clone that also accepts records above max.request.size.
+    #[cfg(feature = "processor")]
+    pub(crate) fn without_record_size_limit(&self) -> Self {
+        Self { max_record_size: usize::MAX, ..self.clone() }
     }
 
     /// Queues a record, and returns a future of its delivery. Copies the record's bytes.
@@ -233,6 +243,7 @@ impl Producer {
             return Err(fork_error(true));
         }
         let _timer = self.meter().time(SensorId::FlushTime);
+        let _mark = WaitMark::for_producer();
         self.shared.flush().await.map_err(Error::from)
     }
 
@@ -325,7 +336,14 @@ impl Producer {
             return Ok(None);
         }
         let timestamp = record.timestamp.unwrap_or_else(|| self.clock.wall_millis(now));
-        Ok(Some(self.shared.accumulator().append(topic, &record, timestamp, now, memory)?))
+        Ok(Some(self.shared.accumulator().append_up_to(
+            self.max_record_size,
+            topic,
+            &record,
+            timestamp,
+            now,
+            memory,
+        )?))
     }
 
     async fn send_slowly(&self, record: Record<'_>, mut choice: PartitionChoice) -> Result<Box<Delivery>> {
@@ -342,6 +360,7 @@ impl Producer {
                 Some(Append::NeedsMemory(wait)) => {
                     let mut wait = wait;
                     let _timer = self.meter().time(SensorId::BufferWaitTime);
+                    let _mark = WaitMark::for_producer();
                     match self.shared.client().until(deadline, &mut wait).await {
                         Some(Ok(reservation)) => Some(reservation),
                         // The next attempt returns the error of the closed producer.
@@ -374,6 +393,7 @@ impl Producer {
 
     async fn wait_on_metadata(&self, record: &Record<'_>, deadline: Instant) -> Result<()> {
         let _timer = self.meter().time(SensorId::MetadataWaitTime);
+        let _mark = WaitMark::for_producer();
         let handle = self.shared.metadata();
         let mut wait = MetadataWait::new(record.topic, record.partition, deadline);
         loop {

@@ -10,6 +10,7 @@ use futures_core::Stream;
 use milena_core::producer;
 use milena_core::record::RecordMetadata;
 
+use crate::dependency::WaitMark;
 use crate::error::{Error, Result};
 use crate::process::{Process, fork_error};
 
@@ -19,38 +20,44 @@ use crate::process::{Process, fork_error};
 /// [`Producer::close`](crate::Producer::close) returns it.
 #[derive(Debug)]
 #[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in `Deliveries`"]
-pub struct Delivery(producer::Delivery, Process);
+pub struct Delivery {
+    queued: producer::Delivery,
+    process: Process,
+    /// Stops the timeout of a processor's handler that awaits this delivery.
+    wait_mark: Option<WaitMark>,
+}
 
 impl Delivery {
     #[inline]
     pub(super) fn new(delivery: producer::Delivery, process: Process) -> Self {
-        Self(delivery, process)
+        Self { queued: delivery, process, wait_mark: None }
     }
 
     /// Returns the partition of the record.
     #[inline]
     pub fn partition(&self) -> i32 {
-        self.0.partition()
+        self.queued.partition()
     }
 
     /// Returns how often the record was sent: 0 while it is queued. A record that failed after 0 attempts was not written.
     pub fn attempts(&self) -> u32 {
-        self.0.attempts()
+        self.queued.attempts()
     }
 
     /// Returns the record's result, if there is one yet.
     #[inline]
     pub fn result(&mut self) -> Option<Result<RecordMetadata>> {
-        if self.1.is_forked() {
+        if self.process.is_forked() {
             return Some(Err(fork_error(true)));
         }
-        let outcome = self.0.result()?;
+        let outcome = self.queued.result()?;
+        self.wait_mark = None;
         Some(outcome.map_err(|error| self.failed(&error)))
     }
 
     #[cold]
     fn failed(&self, error: &producer::ProduceError) -> Error {
-        Error::of_delivery(error, self.0.maybe_written())
+        Error::of_delivery(error, self.queued.maybe_written())
     }
 }
 
@@ -58,10 +65,12 @@ impl Future for Delivery {
     type Output = Result<RecordMetadata>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        if self.1.is_forked() {
+        if self.process.is_forked() {
             return Poll::Ready(Err(fork_error(true)));
         }
-        let outcome = ready!(Pin::new(&mut self.0).poll(cx));
+        let polled = Pin::new(&mut self.queued).poll(cx);
+        self.wait_mark = if polled.is_pending() { WaitMark::for_producer() } else { None };
+        let outcome = ready!(polled);
         Poll::Ready(outcome.map_err(|error| self.failed(&error)))
     }
 }
@@ -69,8 +78,8 @@ impl Future for Delivery {
 impl Drop for Delivery {
     #[inline]
     fn drop(&mut self) {
-        if self.1.is_forked() {
-            self.0.disown();
+        if self.process.is_forked() {
+            self.queued.disown();
         }
     }
 }

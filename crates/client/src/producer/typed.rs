@@ -7,9 +7,9 @@ use milena_core::record::{Header, Record};
 
 use super::client::Producer;
 use super::delivery::Delivery;
+use crate::dependency::Unavailable;
 use crate::error::{BoxError, Error, ErrorKind, Fault, Result};
 use crate::record::Part;
-use crate::unavailable::Unavailable;
 
 /// Turns keys or values into bytes. The crate `milena-schemas` has serializers for Avro, Protobuf and JSON Schema.
 pub trait Serializer<T: ?Sized>: Send + Sync {
@@ -106,7 +106,7 @@ impl<V, K> TypedProducer<V, K> {
     ///
     /// # Errors
     /// An error of the serializer, or one of [`Producer::send`]. The former is [`ErrorKind::Refused`], or a retriable
-    /// [`ErrorKind::Unreachable`] if its cause is [`Unavailable`].
+    /// [`ErrorKind::Unreachable`] if a schema registry or another [`dependency`](crate::dependency()) is down.
     pub async fn send<T: ?Sized>(&self, record: Record<'_>, value: &T) -> Result<Delivery>
     where
         V: Serializer<T>,

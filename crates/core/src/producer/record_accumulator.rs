@@ -105,8 +105,24 @@ impl RecordAccumulator {
         now: Instant,
         memory: Option<Reservation>,
     ) -> Result<Append, AppendError> {
+        self.append_up_to(self.max_request_size, topic, record, timestamp, now, memory)
+    }
+
+    /// Like [`append`](Self::append), with `max_size` in place of max.request.size. A record above that setting gets a request of its own.
+    ///
+    /// # Errors
+    /// The same as there.
+    pub fn append_up_to(
+        &self,
+        max_size: usize,
+        topic: &TopicInfo,
+        record: &Record<'_>,
+        timestamp: i64,
+        now: Instant,
+        memory: Option<Reservation>,
+    ) -> Result<Append, AppendError> {
         let size = record.batch_size_upper_bound();
-        self.check(size, timestamp)?;
+        self.check(size, max_size, timestamp)?;
         topic.touch(now);
         if let Some(queues) = self.known_queues(topic) {
             return self.append_to(queues, topic, record, timestamp, now, size, memory);
@@ -406,10 +422,10 @@ impl RecordAccumulator {
         self.is_flushing() || self.pool.has_waiters()
     }
 
-    fn check(&self, size: usize, timestamp: i64) -> Result<(), AppendError> {
+    fn check(&self, size: usize, max_size: usize, timestamp: i64) -> Result<(), AppendError> {
         let too_large = |limit, setting| Err(AppendError::RecordTooLarge { size, limit, setting });
-        if size > self.max_request_size {
-            return too_large(self.max_request_size, "max.request.size");
+        if size > max_size {
+            return too_large(max_size, "max.request.size");
         }
         if size > self.pool.total() {
             return too_large(self.pool.total(), "buffer.memory");

@@ -105,8 +105,7 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
                 }
             }
         };
-        let ended =
-            milena::Unavailable::wait_for(receiver.wait_for(Option::is_some)).await.map_err(stopped)?;
+        let ended = milena::dependency(receiver.wait_for(Option::is_some)).await.map_err(stopped)?;
         ended.as_ref().map_or_else(|| Err(stopped("no result")), |(result, _)| result.clone())
     }
 

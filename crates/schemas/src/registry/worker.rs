@@ -31,7 +31,7 @@ impl Worker {
         &self,
         task: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        milena::Unavailable::wait_for(self.spawn(task)?).await.map_err(stopped)?
+        milena::dependency(self.spawn(task)?).await.map_err(stopped)?
     }
 }
 

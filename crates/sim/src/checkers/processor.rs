@@ -1,8 +1,8 @@
-//! Checks the promises of processors: commits, order and bounds, drains, attempts, dead letters and metrics.
+//! Checks the promises of processors: commits, order and bounds, fairness, drains, attempts, dead letters and metrics.
 //!
 //! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all records at the end.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use milena::processor::Order;
@@ -18,6 +18,10 @@ use crate::sim::client_clock_ms;
 /// Timers count whole milliseconds.
 const SLACK: Duration = Duration::from_millis(10);
 const SHUTDOWN_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The figures that the book gives for outages.
+const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
+const OUTAGES_IN_A_ROW: usize = 20;
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const ADDED_HEADERS: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.count", "message"];
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
@@ -62,6 +66,8 @@ enum Progress {
     Waiting,
     RunningSince(Duration),
     FailedAt(Duration),
+    /// Its dependency has failed, and its backoff ends at this time.
+    UnavailableUntil(Duration),
     /// It has used its attempts. A handler that was dropped at its timeout may have been dropped for another reason too.
     Exhausted {
         is_certain: bool,
@@ -81,6 +87,10 @@ struct Work {
     queued_at: Duration,
     first_started_at: Option<Duration>,
     calls: u32,
+    /// The calls that have used no attempt.
+    outages: u32,
+    /// When its last call has begun its own work.
+    own_work_since: Duration,
     progress: Progress,
     /// Whether its offset was committable before the record came, as after a seek back. Such a commit may still be on its way.
     is_covered: bool,
@@ -116,6 +126,17 @@ struct Tenure {
     has_jumped: bool,
     lost_at: Option<Duration>,
     is_released: bool,
+    turn: Turn,
+}
+
+/// What decides whether a partition must get a slot.
+#[derive(Default)]
+struct Turn {
+    slowest_success: Duration,
+    /// Whether a call has met an outage since its last success.
+    is_failing: bool,
+    /// Set while an untried record certainly waits only for a slot. It has the partitions that have started one ahead of it.
+    overtaken_by: Option<BTreeSet<Partition>>,
 }
 
 impl Tenure {
@@ -123,18 +144,38 @@ impl Tenure {
         self.window.iter().filter(|work| work.is_unfinished())
     }
 
-    /// Whether the bounds let a record wait for its handler.
-    fn is_admitted(&self, index: usize, rules: &ProcessorRules) -> bool {
-        let (mut bytes, mut of_keys) = (0, BTreeMap::new());
-        for work in self.window.range(..index).filter(|work| work.is_unfinished()) {
-            bytes += work.bytes;
-            if let Some(lane) = work.lane.filter(|_| rules.order == Order::ByKey) {
-                *of_keys.entry(lane).or_insert(0) += 1;
-            }
-        }
-        index < rules.waiting_records
-            && bytes < rules.waiting_bytes
-            && of_keys.values().all(|count| *count < rules.waiting_per_key)
+    /// Whether the bounds in records and bytes let a record wait for its handler.
+    fn is_within_bounds(&self, index: usize, rules: &ProcessorRules) -> bool {
+        let earlier = self.window.range(..index).filter(|work| work.is_unfinished());
+        index < rules.waiting_records && earlier.map(|work| work.bytes).sum::<usize>() < rules.waiting_bytes
+    }
+
+    /// Returns the unfinished records that the processor must have admitted, and whether each is the first of its lane.
+    ///
+    /// The bound for a key depends on the processor's estimate of a handler's time. That is at most a second, or the slowest success.
+    fn admitted(&self, rules: &ProcessorRules) -> impl Iterator<Item = (&Work, bool)> {
+        let handler_time = (self.turn.slowest_success + SLACK).max(Duration::from_secs(1));
+        let (mut bytes, mut lanes, mut is_full) = (0, BTreeMap::new(), false);
+        self.window.iter().take(rules.waiting_records).filter(|work| work.is_unfinished()).map_while(
+            move |work| {
+                if is_full {
+                    return None;
+                }
+                bytes += work.bytes;
+                let len = work
+                    .lane
+                    .map_or(1, |lane| *lanes.entry(lane).and_modify(|len| *len += 1).or_insert(1_u32));
+                let is_long =
+                    rules.order == Order::ByKey && len > 1 && handler_time * len > rules.drain_timeout / 3;
+                is_full = is_long || bytes >= rules.waiting_bytes;
+                Some((work, len == 1))
+            },
+        )
+    }
+
+    fn has_ready(&self, rules: &ProcessorRules, is_due: impl Fn(Progress) -> bool) -> bool {
+        self.draining_since.is_none()
+            && self.admitted(rules).any(|(work, is_first)| is_first && is_due(work.progress))
     }
 
     fn is_first_of_lane(&self, index: usize) -> bool {
@@ -163,6 +204,9 @@ struct Model<'a> {
     /// The records that may end the run, and whether each must end it.
     given_up: BTreeMap<(Partition, i64), bool>,
     stepped_at: Duration,
+    started_at: Duration,
+    outages_in_a_row: usize,
+    gave_up_at: Option<Duration>,
     is_stopping: bool,
     is_aborted: bool,
     has_violation: bool,
@@ -185,6 +229,9 @@ impl<'a> Model<'a> {
             acknowledgements: 0,
             given_up: BTreeMap::new(),
             stepped_at: Duration::ZERO,
+            started_at: Duration::ZERO,
+            outages_in_a_row: 0,
+            gave_up_at: None,
             is_stopping: false,
             is_aborted: false,
             has_violation: false,
@@ -214,6 +261,7 @@ impl<'a> Model<'a> {
             Step::Work(WorkStep::Measured(metrics)) => return self.check_metrics(metrics, at),
             Step::Work(step) => {
                 self.check_idle_time(at)?;
+                self.note_ready_partitions(at);
                 self.stepped_at = at;
                 return self.apply_work(id, event, step);
             }
@@ -227,7 +275,10 @@ impl<'a> Model<'a> {
         let tenure = self.tenures.entry(partition).or_default();
         match step {
             WorkStep::Polled => {
-                return ensure(tenure.is_admitted(tenure.window.len(), &rules), "polled beyond its bound");
+                return ensure(
+                    tenure.is_within_bounds(tenure.window.len(), &rules),
+                    "polled beyond its bound",
+                );
             }
             WorkStep::Queued { key, bytes } => {
                 let Step::Returned(point) = self.history.consumers.events[id - 1].step else { return Ok(()) };
@@ -244,11 +295,17 @@ impl<'a> Model<'a> {
                     queued_at: at,
                     first_started_at: None,
                     calls: 0,
+                    outages: 0,
+                    own_work_since: at,
                     progress: Progress::Waiting,
                     is_covered: point.offset < tenure.covered_until,
                 });
             }
             WorkStep::Started(returned) => return self.start(event, returned),
+            WorkStep::DependencyAnswered(returned) => {
+                let (tenure, index) = self.find(partition, returned)?;
+                tenure.window[index].own_work_since = at;
+            }
             WorkStep::Ended(returned, end) => return self.end(event, returned, end),
             WorkStep::Acknowledged => self.acknowledgements += 1,
             WorkStep::Written(returned, content) => return self.write(event, returned, Some(content)),
@@ -337,7 +394,7 @@ impl<'a> Model<'a> {
         let (tenure, index) = self.find(event.partition, returned)?;
         ensure(tenure.lost_at.is_none(), "started after the loss of its partition")?;
         ensure(tenure.is_first_of_lane(index), "started out of order")?;
-        ensure(tenure.is_admitted(index, &rules), "started beyond its bound")?;
+        ensure(tenure.is_within_bounds(index, &rules), "started beyond its bound")?;
         ensure(
             !tenure.is_limited || Some(returned) <= tenure.highest_started,
             "started more work in a drain",
@@ -347,11 +404,54 @@ impl<'a> Model<'a> {
         match std::mem::replace(&mut work.progress, Progress::RunningSince(event.at)) {
             Progress::Waiting => work.first_started_at = Some(event.at),
             Progress::FailedAt(at) => ensure(event.at >= at + rules.pause, "retried without its pause")?,
+            Progress::UnavailableUntil(at) => ensure(event.at >= at, "retried without its pause")?,
             _ => return Err("called too often"),
         }
         work.calls += 1;
+        work.own_work_since = event.at;
         let is_retry = work.calls > 1;
         self.counts.retries += usize::from(is_retry);
+        self.started_at = event.at;
+        self.check_fairness(event.partition, is_retry)
+    }
+
+    /// Notes the partitions that wait for a slot. That is certain only after a quiet moment, when the processor has admitted all it can.
+    fn note_ready_partitions(&mut self, at: Duration) {
+        if at <= self.stepped_at + SLACK || self.rules.may_freeze {
+            return;
+        }
+        for tenure in self.tenures.values_mut().filter(|tenure| tenure.turn.overtaken_by.is_none()) {
+            if tenure.has_ready(&self.rules, |progress| progress == Progress::Waiting) {
+                tenure.turn.overtaken_by = Some(BTreeSet::new());
+            }
+        }
+    }
+
+    /// Checks a call that has just started against the untried records that still wait. It compares no times, so it also holds under faults.
+    fn check_fairness(&mut self, started: Partition, is_retry: bool) -> Judgement {
+        // A record that ends the run begins the drains at once, but the processor reports that only after its turn.
+        let may_be_stopping = self.gave_up_at == Some(self.stepped_at);
+        let is_waiting = |tenure: &Tenure| {
+            tenure.turn.overtaken_by.is_some() && tenure.draining_since.is_none() && !may_be_stopping
+        };
+        if is_retry {
+            let all = self.tenures.values().flat_map(|tenure| &tenure.window);
+            let retries = all.filter(|work| work.is_running() && work.calls > 1);
+            let is_fair = !self.tenures.values().any(is_waiting)
+                || retries.count() <= (self.rules.concurrency / 2).max(1);
+            return ensure(is_fair, "gave retries more than half of the slots");
+        }
+        self.tenures.entry(started).or_default().turn.overtaken_by = None;
+        for tenure in self.tenures.values_mut().filter(|tenure| is_waiting(tenure)) {
+            let is_held_by_breaker = tenure.turn.is_failing && self.outages_in_a_row >= OUTAGES_IN_A_ROW;
+            let has_slot = tenure.window.iter().any(|work| work.is_running() && work.calls == 1);
+            if !is_held_by_breaker
+                && !has_slot
+                && let Some(others) = &mut tenure.turn.overtaken_by
+            {
+                ensure(others.insert(started), "passed over a partition twice")?;
+            }
+        }
         Ok(())
     }
 
@@ -363,18 +463,30 @@ impl<'a> Model<'a> {
         let may_be_cancelled = is_aborted || tenure.lost_at.is_some() || is_drain_over;
         let work = &mut tenure.window[index];
         let Progress::RunningSince(since) = work.progress else { return Err("ended without a start") };
-        let timeout_at = rules.handler_timeout.map(|timeout| since + timeout);
+        let timeout_at = rules.handler_timeout.map(|timeout| work.own_work_since + timeout);
         ensure(rules.may_freeze || timeout_at.is_none_or(|due| at <= due + SLACK), "ran beyond its timeout")?;
         work.progress = match end {
             CallEnd::Succeeded => {
                 tenure.finish(index);
+                tenure.turn.is_failing = false;
+                tenure.turn.slowest_success = tenure.turn.slowest_success.max(at - since);
+                self.outages_in_a_row = 0;
                 return Ok(());
             }
-            CallEnd::Dropped if timeout_at.is_none_or(|due| at < due) => {
+            CallEnd::Dropped | CallEnd::DroppedInDependency if timeout_at.is_none_or(|due| at < due) => {
                 ensure(may_be_cancelled, "dropped a handler without a reason")?;
                 Progress::Cancelled
             }
-            CallEnd::Failed | CallEnd::Dropped if work.calls < rules.attempts => Progress::FailedAt(at),
+            CallEnd::Unavailable | CallEnd::DroppedInDependency => {
+                work.outages += 1;
+                work.progress = Progress::UnavailableUntil(at + rules.pause.min(OUTAGE_BACKOFF_MAX));
+                tenure.turn.is_failing = true;
+                self.outages_in_a_row += 1;
+                return Ok(());
+            }
+            CallEnd::Failed | CallEnd::Dropped if work.calls - work.outages < rules.attempts => {
+                Progress::FailedAt(at)
+            }
             _ => Progress::Exhausted { is_certain: end != CallEnd::Dropped || !may_be_cancelled },
         };
         if let Progress::Exhausted { is_certain } = work.progress
@@ -382,6 +494,7 @@ impl<'a> Model<'a> {
         {
             let offset = work.point.offset;
             *self.given_up.entry((event.partition, offset)).or_default() |= is_certain;
+            self.gave_up_at = Some(at);
         }
         Ok(())
     }
@@ -390,12 +503,14 @@ impl<'a> Model<'a> {
     fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Judgement {
         let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
         let (tenure, index) = self.find(event.partition, returned)?;
-        let Work { point: Point { offset, .. }, calls, queued_at, progress, .. } = tenure.window[index];
+        let Work { point: Point { offset, .. }, calls, outages, queued_at, progress, .. } =
+            tenure.window[index];
         let has_no_attempts = matches!(progress, Progress::Exhausted { .. } | Progress::NotWritten);
         ensure(has_no_attempts, "wrote a dead letter for a record with attempts")?;
         let Some(content) = content else {
             tenure.window[index].progress = Progress::NotWritten;
             self.given_up.entry((event.partition, offset)).or_default();
+            self.gave_up_at = Some(event.at);
             return Ok(());
         };
         tenure.finish(index);
@@ -405,7 +520,8 @@ impl<'a> Model<'a> {
             "passed a dead letter without an acknowledgement",
         )?;
         let group = history.consumers.consumers[event.consumer.0].setting("group.id").unwrap_or_default();
-        let stored = letters.get(&(content, format!("{topic} {number} {offset} {group} {calls}")));
+        let stored =
+            letters.get(&(content, format!("{topic} {number} {offset} {group} {}", calls - outages)));
         let new_times = client_clock_ms(queued_at) - 2..=client_clock_ms(event.at) + 2;
         let is_stored = stored.is_some_and(|timestamps| timestamps.iter().any(|at| new_times.contains(at)));
         ensure(is_stored, "the dead letter is missing, or has wrong content")
@@ -428,6 +544,7 @@ impl<'a> Model<'a> {
         // A record that cannot be finished in time makes the later ones come again anyway.
         let is_too_late = |work: &Work| match work.progress {
             Progress::FailedAt(at) => at + rules.pause >= deadline,
+            Progress::UnavailableUntil(at) => at >= deadline,
             Progress::Exhausted { .. } => !rules.has_dead_letters,
             progress => progress == Progress::NotWritten,
         };
@@ -467,21 +584,20 @@ impl<'a> Model<'a> {
         if !rules.is_healthy || at <= self.stepped_at + SLACK || self.counts.in_work >= rules.concurrency {
             return Ok(());
         }
-        let is_due = |work: &Work| match work.progress {
+        // The circuit breaker may hold a call back, but only for one interval after another call.
+        let is_probe_due = at > self.started_at + PROBE_INTERVAL + SLACK;
+        if self.is_aborted || self.outages_in_a_row >= OUTAGES_IN_A_ROW && !is_probe_due {
+            return Ok(());
+        }
+        let is_due = |progress| match progress {
             Progress::FailedAt(failed_at) => at > failed_at + rules.pause + SLACK,
+            Progress::UnavailableUntil(until) => is_probe_due && at > until + SLACK,
             progress => progress == Progress::Waiting,
         };
-        let is_ready = |tenure: &Tenure, index| {
-            is_due(&tenure.window[index])
-                && tenure.is_first_of_lane(index)
-                && tenure.is_admitted(index, rules)
-        };
-        let mut reading =
-            self.tenures.values().filter(|tenure| tenure.draining_since.is_none() && !self.is_aborted);
-        let has_ready = |tenure: &Tenure| {
-            (0..tenure.window.len().min(rules.waiting_records)).any(|index| is_ready(tenure, index))
-        };
-        ensure(!reading.any(has_ready), "held up a record whose key is free")
+        ensure(
+            !self.tenures.values().any(|tenure| tenure.has_ready(rules, is_due)),
+            "held up a record whose key is free",
+        )
     }
 
     fn check_metrics(&self, measured: WorkMetrics, at: Duration) -> Judgement {
@@ -495,7 +611,7 @@ impl<'a> Model<'a> {
         let waiting = tenures().flat_map(Tenure::unfinished).count() - self.counts.in_work;
         let is_all_admitted = |tenure: &Tenure| {
             tenure.draining_since.is_none()
-                && tenure.is_admitted(tenure.window.len().saturating_sub(1), &self.rules)
+                && tenure.admitted(&self.rules).count() == tenure.unfinished().count()
         };
         let is_right =
             measured.waiting == waiting || measured.waiting < waiting && !tenures().all(is_all_admitted);

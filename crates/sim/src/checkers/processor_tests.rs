@@ -18,6 +18,11 @@ const RECORDS: [usize; 3] = [1, 3, 5];
 
 /// Returns the mistake in a history in which a processor has polled the records. Each step has its time in milliseconds.
 fn mistake(is_healthy: bool, steps: &[(u64, Step)]) -> Option<String> {
+    mistake_in_partitions(is_healthy, steps.iter().cloned().map(|(millis, step)| (millis, 0, step)))
+}
+
+/// Like `mistake`, with the partition after the time of each step.
+fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32, Step)>) -> Option<String> {
     let second = Duration::from_secs(1);
     let rules = ProcessorRules {
         order: Order::ByKey,
@@ -26,10 +31,9 @@ fn mistake(is_healthy: bool, steps: &[(u64, Step)]) -> Option<String> {
         pause: second,
         handler_timeout: None,
         waiting_records: 3,
-        waiting_per_key: 3,
         waiting_bytes: 100,
         has_dead_letters: false,
-        drain_timeout: second,
+        drain_timeout: second * 10,
         commit_timeout: second,
         is_healthy,
         may_freeze: false,
@@ -42,8 +46,8 @@ fn mistake(is_healthy: bool, steps: &[(u64, Step)]) -> Option<String> {
     let start = [Step::GotReader]
         .into_iter()
         .chain([(0, Some(1)), (1, Some(1)), (2, None)].into_iter().flat_map(record));
-    for (millis, step) in start.map(|step| (0, step)).chain(steps.iter().cloned()) {
-        history.consumers.push(Duration::from_millis(millis), ConsumerId(0), ("orders", 0), step);
+    for (millis, partition, step) in start.map(|step| (0, 0, step)).chain(steps) {
+        history.consumers.push(Duration::from_millis(millis), ConsumerId(0), ("orders", partition), step);
     }
     super::Verdict::of(&history, &[processor::check])
         .pop()
@@ -79,7 +83,7 @@ fn each_broken_promise_is_found() {
         ("started more work in a drain", vec![done(first), revoked.clone(), done(third)]),
         ("ended its drain with unfinished records", vec![done(third), revoked.clone(), released(0)]),
         ("released a partition without its commit", vec![done(first), revoked.clone(), released(0)]),
-        ("drained beyond its deadline", vec![revoked.clone(), released(3_000)]),
+        ("drained beyond its deadline", vec![revoked.clone(), released(12_000)]),
         (
             "released a partition with running handlers",
             vec![vec![work(Started(first)), work(Lost)], released(0)],
@@ -87,6 +91,7 @@ fn each_broken_promise_is_found() {
         ("kept a lost partition", vec![vec![work(Lost)], released(1)]),
         ("dropped a handler without a reason", vec![call(first, CallEnd::Dropped)]),
         ("retried without its pause", vec![call(first, CallEnd::Failed), done(first)]),
+        ("gave up a record with attempts", vec![call(first, CallEnd::Unavailable), vec![work(GaveUp(0))]]),
         ("called too often", vec![refused.clone(), done(first)]),
         ("skipped a failed record in silence", vec![refused.clone(), vec![work(Completed)]]),
         ("gave up a record with attempts", vec![call(first, CallEnd::Failed), vec![work(GaveUp(0))]]),
@@ -113,5 +118,27 @@ fn each_broken_promise_is_found() {
         ("lost a partition in a healthy cluster", work(Lost)),
     ] {
         assert_eq!(mistake(true, &[step]).as_deref(), Some(expected));
+    }
+}
+
+/// Partition 0 starts two calls while partition 1 has an untried record.
+#[test]
+fn unfair_starts_are_found() {
+    let [first, _, third] = RECORDS;
+    let failures = [first, third].map(|record| [Started(record), Ended(record, CallEnd::Failed)]).concat();
+    for (expected, earlier) in
+        [("passed over a partition twice", vec![]), ("gave retries more than half of the slots", failures)]
+    {
+        let other = [
+            Step::GotReader,
+            Step::Returned(Point::anywhere(0)),
+            Step::Work(WorkStep::Queued { key: None, bytes: 1 }),
+        ];
+        let mut steps = Vec::from_iter(earlier.into_iter().map(|step| (0, 0, Step::Work(step))));
+        steps.extend(other.map(|step| (0, 1, step)));
+        steps.push((1_000, 0, Step::Work(Started(first))));
+        assert_eq!(mistake_in_partitions(false, steps.iter().cloned()), None);
+        steps.push((1_000, 0, Step::Work(Started(third))));
+        assert_eq!(mistake_in_partitions(false, steps.into_iter()).as_deref(), Some(expected));
     }
 }

@@ -24,7 +24,7 @@ use crate::history::{
     WorkMetrics, WorkStep, content_hash,
 };
 use crate::operator::topics;
-use crate::plan::{Habit, ProcessorPlan, ms, secs};
+use crate::plan::{DatabasePlan, Habit, ProcessorPlan, ms, secs};
 use crate::sim::{Phase, Sim};
 use crate::swarm::Drawn;
 use crate::{note, process};
@@ -56,6 +56,7 @@ struct Service {
     plan: ProcessorPlan,
     windows: Mutex<Windows>,
     has_reported_stop: Mutex<bool>,
+    started_at: Instant,
 }
 
 /// Runs until it is stopped or cancelled, or the processor returns an error.
@@ -69,7 +70,13 @@ pub(super) async fn run(
     process::spawn(Control::Member(consumer.control()).operate(Arc::clone(program)));
     let measuring = process::spawn(measure(Arc::clone(program), consumer.control()));
     let (windows, has_reported_stop) = Default::default();
-    let service = Arc::new(Service { program: Arc::clone(program), plan, windows, has_reported_stop });
+    let service = Arc::new(Service {
+        program: Arc::clone(program),
+        plan,
+        windows,
+        has_reported_stop,
+        started_at: Instant::now(),
+    });
     let processor = match service.configure(consumer) {
         Ok(processor) => processor,
         Err(error) => return program.note_error(&error),
@@ -115,6 +122,9 @@ async fn measure(program: Arc<Program>, control: GroupControl) {
         sleep(ms(1) + program.up_to(secs(4))).await;
         let metrics = control.metrics();
         let value = |name| metrics.get(name).unwrap_or_default();
+        if value("circuit-breaker-open") > 0.0 {
+            program.sim.visit("the circuit breaker of a processor was open");
+        }
         let measured = WorkMetrics {
             in_work: value("records-in-work") as usize,
             waiting: value("records-waiting") as usize,
@@ -181,7 +191,6 @@ impl Service {
             pause: plan.pause,
             handler_timeout: plan.handler_timeout,
             waiting_records: plan.waiting_records,
-            waiting_per_key: plan.waiting_per_key,
             waiting_bytes: plan.waiting_bytes,
             has_dead_letters: plan.has_dead_letters,
             drain_timeout: (self.max_poll_interval() / 3).min(secs(10)) * plan.drain_percent / 100,
@@ -196,7 +205,6 @@ impl Service {
             .concurrency(plan.concurrency)
             .retry(Backoff::exponential(plan.pause).max_pause(plan.pause).attempts(plan.attempts))
             .max_waiting_records(plan.waiting_records)
-            .max_waiting_per_key(plan.waiting_per_key)
             .max_waiting_bytes(plan.waiting_bytes)
             .drain_timeout(rules.drain_timeout)
             .observer(ProcessorObserver(Some(Arc::new(move |event| observer.observe(event)))));
@@ -307,6 +315,14 @@ impl Service {
         let Some((partition, returned)) = self.find(&record) else { return Ok(()) };
         self.record(partition, WorkStep::Started(returned));
         let mut call = Call { service: self, partition, returned, end: CallEnd::Dropped };
+        if let Some(database) = plan.database {
+            call.end = CallEnd::DroppedInDependency;
+            milena::dependency(self.query(database, &record))
+                .await
+                .inspect_err(|_| call.end = CallEnd::Unavailable)?;
+            call.end = CallEnd::Dropped;
+            self.record(partition, WorkStep::DependencyAnswered(returned));
+        }
         let is_running = program.sim.phase() == Phase::Running;
         if is_running && !plan.work_time.is_zero() {
             sleep(program.up_to(plan.work_time)).await;
@@ -328,6 +344,25 @@ impl Service {
             _ if trouble == Some(3) => std::panic::resume_unwind(Box::new("the handler has a bug")),
             _ => Err("the database is busy".into()),
         }
+    }
+
+    async fn query(&self, database: DatabasePlan, record: &ConsumerRecord) -> Result<(), &'static str> {
+        let program = &self.program;
+        let is_concerned = record.partition % database.partition_step == 0
+            && content_hash(record.key.as_deref(), None, []).is_multiple_of(database.key_step);
+        let is_down = || {
+            let period = self.started_at.elapsed().as_millis() / database.outage_time.as_millis();
+            is_concerned && period % 2 == 1 && program.sim.phase() == Phase::Running
+        };
+        if is_down() && program.chance().below(100) >= database.hang_percent {
+            program.sim.visit("the database of a handler failed");
+            return Err("the database is down");
+        }
+        while is_down() {
+            program.sim.visit("the database of a handler hung");
+            sleep(ms(200)).await;
+        }
+        Ok(())
     }
 
     fn note_error(&self, error: &Error, is_calm: bool) {

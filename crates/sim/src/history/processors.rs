@@ -22,8 +22,6 @@ pub struct ProcessorRules {
     pub handler_timeout: Option<Duration>,
     /// The bound on the waiting records of a partition.
     pub waiting_records: usize,
-    /// The bound on those of one key.
-    pub waiting_per_key: usize,
     /// The bound on their bytes.
     pub waiting_bytes: usize,
     /// Whether it has a dead-letter topic.
@@ -49,6 +47,10 @@ pub enum CallEnd {
     Refused,
     /// The processor has dropped its future.
     Dropped,
+    /// It has returned the error of a dependency.
+    Unavailable,
+    /// The processor has dropped its future while it waited for a dependency.
+    DroppedInDependency,
 }
 
 /// The metrics of a processor.
@@ -80,6 +82,8 @@ pub enum WorkStep {
     },
     /// The handler is called.
     Started(usize),
+    /// The dependency of the call has answered. The rest of the call is its own work.
+    DependencyAnswered(usize),
     /// The call has ended.
     Ended(usize, CallEnd),
     /// The producer has got the acknowledgement of a dead letter.

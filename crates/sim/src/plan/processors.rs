@@ -21,8 +21,6 @@ pub struct ProcessorPlan {
     pub handler_timeout: Option<Duration>,
     /// The bound on the waiting records of a partition.
     pub waiting_records: usize,
-    /// The bound on those of one key.
-    pub waiting_per_key: usize,
     /// The bound on their bytes.
     pub waiting_bytes: usize,
     /// Whether it has a dead-letter topic.
@@ -33,6 +31,21 @@ pub struct ProcessorPlan {
     pub work_time: Duration,
     /// The share of the calls that fail, panic, or take longer than max.poll.interval.ms, in tenths of a percent.
     pub trouble_per_mille: u64,
+    /// The database that each handler calls first, if there is one.
+    pub database: Option<DatabasePlan>,
+}
+
+/// A database that is down and up in turn.
+#[derive(Debug, Clone, Copy)]
+pub struct DatabasePlan {
+    /// The length of each outage, and of the time between two.
+    pub outage_time: Duration,
+    /// An outage concerns one in this many partitions.
+    pub partition_step: i32,
+    /// In those partitions, it concerns one in this many keys.
+    pub key_step: u64,
+    /// The share of the calls that hang until the outage ends. The others fail.
+    pub hang_percent: u64,
 }
 
 impl ProcessorPlan {
@@ -49,12 +62,17 @@ impl ProcessorPlan {
             handler_timeout: Some(millis("handler-timeout", &[0, 0, 50, 2_000]))
                 .filter(|time| !time.is_zero()),
             waiting_records: swarm.pick(&choice("waiting-records"), &[1_000, 1, 5, 30, 30]),
-            waiting_per_key: swarm.pick(&choice("waiting-per-key"), &[100, 100, 1, 3]),
             waiting_bytes: swarm.pick(&choice("waiting-bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
             has_dead_letters: swarm.has(&choice("dead-letters"), 70),
             drain_percent: swarm.pick(&choice("drain-percent"), &[100, 100, 20, 0]),
             work_time: millis("work-time", &[0, 5, 60, 60, 600]),
             trouble_per_mille: swarm.pick(&choice("troubles"), &[0, 5, 30, 200]),
+            database: swarm.has(&choice("database"), 50).then(|| DatabasePlan {
+                outage_time: millis("outage-time", &[300, 4_000, 15_000]),
+                partition_step: swarm.pick(&choice("outage-partitions"), &[1, 2]),
+                key_step: swarm.pick(&choice("outage-keys"), &[1, 1, 3]),
+                hang_percent: swarm.pick(&choice("outage-hangs"), &[0, 30, 100]),
+            }),
         }
     }
 }

@@ -237,6 +237,70 @@ async fn processor_07_dead_letter_has_the_headers_of_kafka() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn processor_07_large_dead_letter_needs_only_the_limit_that_the_error_names() -> TestResult {
+    let cluster = milena_broker::EmbeddedCluster::builder().brokers(1).start().await?;
+    cluster.create_topic("t", 1, 1).await?;
+    cluster.create_topic("small", 1, 1).await?;
+    let producer = Producer::builder(cluster.bootstrap()).set("max.request.size", "1048576").build()?;
+    producer.send(Record::to("t").value(&vec![7; (1 << 20) - 100])).await?.await?;
+    let run = async |topic: &str| {
+        let builder = Consumer::builder(cluster.bootstrap()).group(String::from("g"));
+        let processor = subscribed(builder.set("auto.offset.reset", "earliest"))?.process(Order::ByKey);
+        let failed = Notify::new();
+        let run = processor.dead_letter(&producer, topic).drain_timeout(LIMIT).run_until(
+            failed.notified(),
+            async |_| {
+                failed.notify_one();
+                Err(HandlerError::permanent("no money"))
+            },
+        );
+        run.await
+    };
+    let error = run("small").await.expect_err("the headers do not fit").to_string();
+    let (_, rest) = error.split_once("`max.message.bytes` of that topic to at least ").expect(&error);
+    let (needed, _) = rest.split_once(':').expect(&error);
+    cluster.create_topic_with("large", 1, 1, &[("max.message.bytes", needed)]).await?;
+    run("large").await?;
+    assert_eq!(cluster.records("large").await?.len(), 1);
+    Ok(())
+}
+
+/// The record at offset 0 hangs in a dependency. Its retries show that several timeouts have passed.
+#[tokio::test(flavor = "multi_thread")]
+async fn processor_17_outage_of_the_output_topic_writes_each_output_once() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..11).await?;
+    let output = milena_broker::EmbeddedCluster::builder().brokers(1).start().await?;
+    output.create_topic("out", 1, 1).await?;
+    let producer = Producer::builder(output.bootstrap()).build()?;
+    producer.partitions_for("out").await?;
+    let leader = output.leader("out", 0).ok_or("no leader")?;
+    output.pause(leader)?;
+    let (hangs, finished) = (Semaphore::new(0), Semaphore::new(0));
+    let processor = subscribed(member(&broker))?.process(Order::Unordered).drain_timeout(Duration::ZERO);
+    let run = processor.handler_timeout(Duration::from_millis(10)).run_until(
+        finished.acquire_many(10),
+        async |record| {
+            if record.offset == 0 {
+                hangs.add_permits(1);
+                if hangs.available_permits() == 3 {
+                    output.resume(leader)?;
+                }
+                milena::dependency(pending::<std::io::Result<()>>()).await?;
+            }
+            producer.send(Record::from(&record).topic("out")).await?.await?;
+            finished.add_permits(1);
+            Ok(())
+        },
+    );
+    timeout(LIMIT, run).await??;
+    producer.flush().await?;
+    assert_eq!(output.records("out").await?.len(), 10);
+    broker.shutdown().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn processor_08_metrics_show_the_work_and_are_documented() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..5).await?;

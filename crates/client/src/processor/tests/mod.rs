@@ -1,5 +1,7 @@
 //! The scheduler in virtual time. The simulation plays it with a cluster.
 
+mod workloads;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -8,15 +10,17 @@ use milena_core::time::Instant;
 use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder, Seal};
 
 use super::handler::HandlerError;
+use super::ready_queue::ReaderId;
 use super::rules::{Backoff, Order, Rules, WaitingLimit};
-use super::scheduler::{Action, ReaderId, Scheduler, Task, TaskId, TaskOutcome};
+use super::scheduler::{Action, Scheduler, Task, TaskId, TaskOutcome};
 use crate::consumer::records::ConsumerRecords;
+use crate::dependency::WaitCause;
 use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const DRAIN: Duration = Duration::from_secs(10);
 const COMMIT: Duration = Duration::from_secs(3);
-const LIMIT: WaitingLimit = WaitingLimit { records: 100, records_per_key: 4, bytes: 1_000 };
+const LIMIT: WaitingLimit = WaitingLimit { records: 100, time_per_key: Duration::from_secs(3), bytes: 1_000 };
 
 fn rules() -> Rules {
     Rules {
@@ -354,6 +358,16 @@ fn processor_06_undecodable_batch_ends_the_run_at_its_offset() {
 }
 
 #[test]
+fn processor_06_fetch_that_is_retried_does_not_end_the_run() {
+    let mut play = Play::new(rules(), "");
+    let error = Error::new(ErrorKind::Corrupt, Fault::Environment, "the log is damaged").retriable(true);
+    play.scheduler.fail_reader(play.reader, error, play.now);
+    play.turn();
+    play.poll(0, "a");
+    assert_eq!(play.running(), [0]);
+}
+
+#[test]
 fn processor_07_key_waits_for_its_dead_letter() {
     let mut play = Play::new(Rules { concurrency: 1, ..with_dead_letters() }, "aab");
     play.fail(0, HandlerError::permanent);
@@ -386,9 +400,9 @@ fn processor_07_dead_letter_gets_no_dead_letter() {
 fn processor_13_unavailable_dependency_uses_no_attempt() {
     #[derive(Debug, thiserror::Error)]
     #[error("{0}")]
-    struct Down(&'static str, #[source] crate::unavailable::Unavailable);
+    struct Down(&'static str, #[source] crate::dependency::Unavailable);
 
-    let marked = |text| HandlerError::permanent(Error::other(Down(text, crate::unavailable::Unavailable)));
+    let marked = |text| HandlerError::permanent(Error::other(Down(text, crate::dependency::Unavailable)));
     let mut play = Play::new(with_dead_letters(), "aa");
     for error in
         [HandlerError::unavailable, marked, HandlerError::retriable, HandlerError::unavailable, marked]
@@ -421,9 +435,29 @@ fn processor_13_output_that_is_down_uses_no_attempt() {
 fn processor_13_timeout_counts_only_without_a_dependency_wait() {
     let retry = rules().retry.attempts(1);
     let mut play = Play::new(Rules { handler_timeout: Some(DRAIN), retry, ..with_dead_letters() }, "a");
-    play.scheduler.note_dependency_wait(play.tasks[&0].0);
+    play.scheduler.note_poll(play.tasks[&0].0, &(play.now..play.now), WaitCause::Dependency);
     assert_eq!([play.wait(), play.wait()], [DRAIN, PAUSE]);
     assert!(!play.tasks[&0].1, "the handler runs again");
     play.wait();
     assert!(play.tasks[&0].1, "a dead letter is written");
+}
+
+/// The second poll does not reach the call, as in a `FuturesUnordered`.
+#[test]
+fn processor_13_wait_for_a_dependency_lasts_as_long_as_its_call() {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    let mut pool = super::task_pool::TaskPool::new();
+    pool.start(0, async {
+        let mut call = std::pin::pin!(crate::dependency::dependency(receiver));
+        tokio::select! { biased; _ = &mut call => {}, () = async {} => {} }
+        tokio::task::yield_now().await;
+        tokio::task::yield_now().await;
+        call.await.unwrap();
+        std::future::pending::<()>().await;
+    });
+    pool.poll(0);
+    assert_eq!(pool.wait_cause(0), WaitCause::Dependency);
+    sender.send(()).unwrap();
+    pool.poll(0);
+    assert_eq!(pool.wait_cause(0), WaitCause::OwnWork);
 }

@@ -1,0 +1,153 @@
+//! [`dependency`]: tells the failure of a dependency from a bad record.
+
+use std::cell::RefCell;
+use std::error::Error;
+use std::fmt;
+use std::sync::Arc;
+
+use crate::error::BoxError;
+
+/// Awaits a call to something that a processor's handler depends on, such as a database.
+///
+/// If the call returns an error, or is still waiting at the `handler_timeout`, the dependency is at fault and not the record. The
+/// processor then retries the record without using one of its attempts, so an outage never turns good records into dead letters.
+///
+/// An error that the record has caused would be retried for ever. Return it as part of the call's `Ok` value instead:
+///
+/// ```
+/// # use std::io;
+/// # async fn insert(_: &str) -> io::Result<()> { Ok(()) }
+/// # async fn save(row: &str) -> Result<(), milena::BoxError> {
+/// let inserted = milena::dependency(async {
+///     match insert(row).await {
+///         Err(error) if error.kind() != io::ErrorKind::InvalidData => Err(error), // the database is at fault
+///         answer => Ok(answer),
+///     }
+/// });
+/// inserted.await??;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// The handler must await this function itself. For work in another task, wrap the `JoinHandle`. Milena's producer and its schema
+/// serializers need no wrapping, because they report their own outages.
+///
+/// # Errors
+/// The error of the call. A processor also recognises it as the source of another error, and within an `anyhow::Error`.
+pub async fn dependency<T, E: Into<BoxError>>(
+    call: impl IntoFuture<Output = Result<T, E>>,
+) -> Result<T, DependencyError> {
+    let _mark = WaitMark::for_dependency();
+    call.await.map_err(|cause| DependencyError(cause.into()))
+}
+
+/// The error of a call within [`dependency`].
+#[derive(Debug)]
+pub struct DependencyError(BoxError);
+
+impl DependencyError {
+    /// Returns the call's own error, which a processor treats like any other error of a handler.
+    pub fn into_inner(self) -> BoxError {
+        self.0
+    }
+}
+
+impl fmt::Display for DependencyError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_with_sources(&*self.0, f)
+    }
+}
+
+impl Error for DependencyError {
+    // Wrappers such as `anyhow::Error` hide the type of an error, but they pass its source on.
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&Unavailable)
+    }
+}
+
+pub(crate) fn write_with_sources(error: &dyn Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "{error}")?;
+    std::iter::successors(error.source(), |&cause| cause.source())
+        .try_for_each(|source| write!(f, ": {source}"))
+}
+
+/// The source by which Milena's crates mark the error of a dependency. It is not part of the API.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the record is not at fault")]
+pub struct Unavailable;
+
+impl Unavailable {
+    pub(crate) fn is_cause_of(error: &(dyn Error + 'static)) -> bool {
+        std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<Self>)
+    }
+}
+
+thread_local! {
+    /// The open waits of the handler that this thread is polling.
+    static CURRENT: RefCell<Option<OpenWaits>> = const { RefCell::new(None) };
+}
+
+/// Counts the [`WaitMark`]s of one handler: each of them holds a reference.
+///
+/// A flag that is set during a poll would not be enough. A combinator such as `FuturesUnordered` polls only the futures that were
+/// woken, so a handler can be polled without reaching the call that it still waits for.
+#[derive(Debug, Default)]
+pub(crate) struct OpenWaits {
+    dependencies: Arc<()>,
+    producers: Arc<()>,
+}
+
+/// While this value lives, the handler that has created it counts as waiting. Outside a handler, there is none.
+#[derive(Debug)]
+pub(crate) struct WaitMark {
+    _reference: Arc<()>,
+}
+
+impl WaitMark {
+    fn for_dependency() -> Option<Self> {
+        Self::new(|waits| &waits.dependencies)
+    }
+
+    pub(crate) fn for_producer() -> Option<Self> {
+        Self::new(|waits| &waits.producers)
+    }
+
+    fn new(counter: fn(&OpenWaits) -> &Arc<()>) -> Option<Self> {
+        // A producer can be flushed by the destructor of another thread-local value, when this one is gone already.
+        let reference =
+            CURRENT.try_with(|current| current.borrow().as_ref().map(counter).cloned()).ok()??;
+        Some(Self { _reference: reference })
+    }
+}
+
+/// What an unfinished handler waits for.
+#[cfg(feature = "processor")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WaitCause {
+    OwnWork,
+    Dependency,
+    Producer,
+}
+
+#[cfg(feature = "processor")]
+impl OpenWaits {
+    /// Runs `poll`, and counts the marks that it creates in `waits`.
+    #[inline]
+    pub(crate) fn collect<T>(waits: &mut Option<Self>, poll: impl FnOnce() -> T) -> T {
+        let outer = CURRENT.replace(Some(waits.take().unwrap_or_default()));
+        let polled = poll();
+        *waits = CURRENT.replace(outer);
+        polled
+    }
+
+    pub(crate) fn cause(&self) -> WaitCause {
+        if Arc::strong_count(&self.producers) > 1 {
+            WaitCause::Producer
+        } else if Arc::strong_count(&self.dependencies) > 1 {
+            WaitCause::Dependency
+        } else {
+            WaitCause::OwnWork
+        }
+    }
+}

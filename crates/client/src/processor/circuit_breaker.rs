@@ -1,0 +1,122 @@
+//! [`CircuitBreaker`]: limits the calls that reach a dependency while it is down.
+//!
+//! A processor does not know which dependency a record needs. The one database of the service may be down, or only that of one tenant.
+//! The breaker tells these cases apart by a single sign: in the second one, some calls still succeed. So any success closes it, and
+//! while it is closed, it limits only the retries of the records that have met an outage.
+
+use std::time::Duration;
+
+use milena_core::time::Instant;
+
+use super::handler::HandlerError;
+
+/// After this many outages without a success between them, failing partitions get only probes.
+const OUTAGES_IN_A_ROW: u32 = 20;
+/// The breaker does not open within this time after a success.
+const RECENT_SUCCESS: Duration = Duration::from_secs(2);
+/// A probe does not wait for the result of the previous one, which may hang.
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// While the breaker is closed, this is the interval between the retries after an outage, for all records together.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Each such retry that succeeds lets this many more start at once. So 1,000 waiting records are back in work after five rounds of calls.
+const CREDITS_PER_RECOVERY: usize = 4;
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BreakerState {
+    Closed,
+    /// Many calls in a row have met an outage, but another one has succeeded a moment ago. A refused connection fails within
+    /// microseconds, so thousands of calls would be made before that success is old enough to open the breaker. Therefore the
+    /// partitions whose last call has met an outage already get only probes, while the others continue.
+    Opening,
+    /// Only probes start.
+    Open,
+}
+
+#[derive(Debug)]
+pub(super) struct CircuitBreaker {
+    state: BreakerState,
+    outages_in_a_row: u32,
+    succeeded_at: Instant,
+    /// The end of the interval after the last limited call, until that time has come.
+    paused_until: Option<Instant>,
+    /// The limited calls that may start without an interval.
+    credits: usize,
+    credits_max: usize,
+    next_warning_at: Instant,
+}
+
+impl CircuitBreaker {
+    pub(super) fn new(concurrency: usize) -> Self {
+        Self {
+            state: BreakerState::Closed,
+            outages_in_a_row: 0,
+            succeeded_at: Instant::ORIGIN,
+            paused_until: None,
+            credits: 0,
+            credits_max: concurrency.max(CREDITS_PER_RECOVERY),
+            next_warning_at: Instant::ORIGIN,
+        }
+    }
+
+    pub(super) fn state(&self) -> BreakerState {
+        self.state
+    }
+
+    /// Whether a probe, or a retry after an outage, may start.
+    pub(super) fn allows_limited_call(&self) -> bool {
+        self.credits > 0 || self.paused_until.is_none()
+    }
+
+    pub(super) fn note_limited_call(&mut self, now: Instant) {
+        match self.state {
+            BreakerState::Closed if self.credits > 0 => self.credits -= 1,
+            BreakerState::Closed => self.paused_until = Some(now + RETRY_INTERVAL),
+            BreakerState::Opening | BreakerState::Open => self.paused_until = Some(now + PROBE_INTERVAL),
+        }
+    }
+
+    /// `is_recovery` says that the previous call for the record has met an outage.
+    #[inline]
+    pub(super) fn note_success(&mut self, is_recovery: bool, now: Instant) {
+        if self.state == BreakerState::Open {
+            tracing::warn!("the circuit breaker has closed: a handler has succeeded again");
+        }
+        self.state = BreakerState::Closed;
+        self.outages_in_a_row = 0;
+        self.succeeded_at = now;
+        if is_recovery {
+            self.credits = self.credits_max.min(self.credits + CREDITS_PER_RECOVERY);
+        }
+    }
+
+    pub(super) fn note_outage(&mut self, error: &HandlerError, now: Instant) {
+        if self.state == BreakerState::Open {
+            return;
+        }
+        // The outage of one tenant never opens the breaker, and must still appear in the log.
+        if now >= self.next_warning_at {
+            self.next_warning_at = now + WARNING_INTERVAL;
+            tracing::warn!(%error, "a dependency of a handler is unavailable: its records wait, and use no attempts");
+        }
+        self.outages_in_a_row = self.outages_in_a_row.saturating_add(1);
+        if self.outages_in_a_row < OUTAGES_IN_A_ROW {
+            return;
+        }
+        self.credits = 0;
+        if now < self.succeeded_at + RECENT_SUCCESS {
+            self.state = BreakerState::Opening;
+        } else {
+            self.state = BreakerState::Open;
+            tracing::warn!(%error, "the circuit breaker has opened: one handler starts every {PROBE_INTERVAL:?} until one succeeds");
+        }
+    }
+
+    pub(super) fn advance(&mut self, now: Instant) {
+        self.paused_until.take_if(|until| now >= *until);
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
+        self.paused_until
+    }
+}

@@ -1,0 +1,136 @@
+//! [`HandlerTimer`]: decides when a handler times out, and whether its record is to blame.
+//!
+//! With a `handler_timeout` of 5 s, a record uses an attempt only when its handler has spent 5 s on its own work. If the handler is
+//! waiting for a dependency when 5 s have passed in all, it is dropped too, but the dependency is to blame. Two kinds of time do not
+//! count at all:
+//!
+//! - The wait for Milena's producer. Dropping the handler would not take its record out of the producer's buffer, so each retry would
+//!   add one more copy. The producer ends the wait itself, after `max.block.ms` or `delivery.timeout.ms`.
+//! - The time in which other handlers block the thread. If 100 handlers block it for 20 ms each, each `await` of each of them takes 2 s.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use milena_core::time::Instant;
+
+use crate::dependency::WaitCause;
+
+/// A shorter poll is ordinary work. If that counted as blocking, a busy processor would never time a handler out.
+const BLOCKING_POLL: Duration = Duration::from_micros(250);
+/// A warning is logged if handlers block the thread for half of this time.
+const WARNING_WINDOW: Duration = Duration::from_secs(1);
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
+/// If a timeout is noticed later than this, the thread was held up. The executor then gets this time to notice what has arrived meanwhile.
+const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
+
+/// The time for which handlers have blocked the processor's thread.
+#[derive(Debug)]
+pub(super) struct BlockedTime {
+    total: Duration,
+    in_window: Duration,
+    window_ends_at: Instant,
+    next_warning_at: Instant,
+}
+
+impl BlockedTime {
+    pub(super) fn new() -> Self {
+        Self {
+            total: Duration::ZERO,
+            in_window: Duration::ZERO,
+            window_ends_at: Instant::ORIGIN,
+            next_warning_at: Instant::ORIGIN,
+        }
+    }
+
+    #[inline]
+    pub(super) fn note_poll(&mut self, poll: &Range<Instant>) {
+        let time = poll.end - poll.start;
+        if time < BLOCKING_POLL {
+            return;
+        }
+        if poll.start >= self.window_ends_at {
+            self.window_ends_at = poll.start + WARNING_WINDOW;
+            self.in_window = Duration::ZERO;
+        }
+        self.total += time;
+        self.in_window += time;
+        if self.in_window >= WARNING_WINDOW / 2 && poll.end >= self.next_warning_at {
+            self.next_warning_at = poll.end + WARNING_INTERVAL;
+            tracing::warn!(
+                "handlers block the processor's thread, most recently for {time:?}, and all other handlers wait meanwhile: move \
+                 blocking calls and long computations to `spawn_blocking`"
+            );
+        }
+    }
+}
+
+/// The times of one call of the handler, up to the end of its last poll.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HandlerTimer {
+    own_time: Duration,
+    dependency_time: Duration,
+    waits_for: WaitCause,
+    polled_at: Instant,
+    /// The total of [`BlockedTime`] at `polled_at`.
+    blocked_before: Duration,
+    grace_ends_at: Option<Instant>,
+}
+
+impl HandlerTimer {
+    pub(super) fn start(now: Instant, blocked: &BlockedTime) -> Self {
+        Self {
+            own_time: Duration::ZERO,
+            dependency_time: Duration::ZERO,
+            waits_for: WaitCause::OwnWork,
+            polled_at: now,
+            blocked_before: blocked.total,
+            grace_ends_at: None,
+        }
+    }
+
+    /// Counts the wait before a poll, and the poll itself, which it also adds to `blocked`.
+    pub(super) fn note_poll(
+        &mut self,
+        poll: &Range<Instant>,
+        waits_for: WaitCause,
+        blocked: &mut BlockedTime,
+    ) {
+        let waited = poll.start - self.counts_from(blocked).min(poll.start);
+        match self.waits_for {
+            WaitCause::OwnWork => self.own_time += waited,
+            WaitCause::Dependency => self.dependency_time += waited,
+            WaitCause::Producer => {}
+        }
+        self.own_time += poll.end - poll.start;
+        blocked.note_poll(poll);
+        self.waits_for = waits_for;
+        self.polled_at = poll.end;
+        self.blocked_before = blocked.total;
+    }
+
+    /// Returns the start of the current wait, moved by the time for which other handlers have blocked the thread since.
+    fn counts_from(&self, blocked: &BlockedTime) -> Instant {
+        self.polled_at + blocked.total.saturating_sub(self.blocked_before)
+    }
+
+    pub(super) fn timeout_at(&self, timeout: Duration, blocked: &BlockedTime) -> Instant {
+        let used = match self.waits_for {
+            WaitCause::OwnWork => self.own_time,
+            WaitCause::Dependency => self.own_time + self.dependency_time,
+            WaitCause::Producer => return Instant::FAR_FUTURE,
+        };
+        let due_at = self.counts_from(blocked) + timeout.saturating_sub(used);
+        due_at.max(self.grace_ends_at.unwrap_or(due_at))
+    }
+
+    /// Postpones a timeout that is noticed late, once for each call.
+    pub(super) fn grant_grace(&mut self, timeout: Duration, blocked: &BlockedTime, now: Instant) {
+        if self.grace_ends_at.is_none() && now > self.timeout_at(timeout, blocked) + TIMEOUT_GRACE {
+            self.grace_ends_at = Some(now + TIMEOUT_GRACE);
+        }
+    }
+
+    pub(super) fn waits_for_dependency(&self) -> bool {
+        self.waits_for == WaitCause::Dependency
+    }
+}

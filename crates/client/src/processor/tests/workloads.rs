@@ -1,0 +1,387 @@
+//! Generated handlers in virtual time: fairness, the circuit breaker, the blame for timeouts, and the length of a drain.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+use HandlerStep::{Block, Outage, Wait};
+use WaitCause::{Dependency, OwnWork, Producer};
+
+const FOR_EVER: u64 = 1_000_000_000;
+const SEEDS: std::ops::Range<u64> = 0..12;
+
+/// A handler is a list of steps, and succeeds after the last one. All times in this file are milliseconds.
+#[derive(Clone, Copy, Debug)]
+enum HandlerStep {
+    Wait(WaitCause, u64),
+    Block(u64),
+    Outage,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Call {
+    partition: usize,
+    offset: i64,
+    key: u64,
+    started_at: u64,
+}
+
+/// A scheduler with its partitions, its thread and its handlers.
+struct Service<H> {
+    scheduler: Scheduler,
+    handler: H,
+    now: u64,
+    /// The keys of each partition, and how many of them are polled.
+    logs: Vec<(Vec<u64>, i64)>,
+    /// The running handlers, by the time of their next poll and their task.
+    running: BTreeMap<(u64, usize), (Call, VecDeque<HandlerStep>)>,
+    calls: Vec<Call>,
+    successes: Vec<Call>,
+    stored: BTreeMap<usize, i64>,
+    has_opened: bool,
+}
+
+fn at(millis: u64) -> Instant {
+    Instant::ORIGIN + Duration::from_millis(millis)
+}
+
+/// The builder's defaults, with a dead-letter topic.
+fn defaults(concurrency: usize, handler_timeout: Option<u64>) -> Rules {
+    Rules {
+        concurrency,
+        retry: Backoff::exponential(Duration::from_millis(100)),
+        handler_timeout: handler_timeout.map(Duration::from_millis),
+        waiting_limit: WaitingLimit::new(1_000, 16 << 20, DRAIN),
+        ..with_dead_letters()
+    }
+}
+
+impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
+    fn new(rules: Rules, handler: H) -> Self {
+        let (logs, running, calls, successes, stored) = Default::default();
+        Self {
+            scheduler: Scheduler::new(rules, 1),
+            handler,
+            now: 0,
+            logs,
+            running,
+            calls,
+            successes,
+            stored,
+            has_opened: false,
+        }
+    }
+
+    fn produce(&mut self, partition: usize, keys: impl IntoIterator<Item = u64>) {
+        while self.logs.len() <= partition {
+            self.scheduler.add_reader(TopicPartition::new("t", self.logs.len().try_into().unwrap()));
+            self.logs.push((Vec::new(), 0));
+        }
+        self.logs[partition].0.extend(keys);
+    }
+
+    /// Returns early if the run ends.
+    fn run_until(&mut self, end: u64) {
+        while self.now < end {
+            let has_more = self.turn();
+            if self.scheduler.result().is_some() {
+                return;
+            }
+            if !has_more {
+                let timeout = self.scheduler.next_timeout().min(at(end)) - Instant::ORIGIN;
+                let wake_at = self.running.keys().next().map_or(end, |(wake_at, _)| *wake_at);
+                self.now = wake_at.min(timeout.as_nanos().div_ceil(1_000_000) as u64).max(self.now);
+            }
+        }
+    }
+
+    /// Returns whether another turn is needed at once.
+    fn turn(&mut self) -> bool {
+        let woken = Vec::from_iter(self.running.extract_if(..(self.now + 1, 0), |_, _| true));
+        for ((_, task), (call, steps)) in woken {
+            self.poll(TaskId(task), call, steps);
+        }
+        while let Some((id, task)) = self.scheduler.next_task(at(self.now)) {
+            let Task::Handle(record) = task else {
+                self.scheduler.complete_task(id, TaskOutcome::Written(Ok(())), at(self.now));
+                continue;
+            };
+            let (partition, offset) = (record.partition as usize, record.offset);
+            let call = Call {
+                partition,
+                offset,
+                key: self.logs[partition].0[offset as usize],
+                started_at: self.now,
+            };
+            self.calls.push(call);
+            let steps = (self.handler)(call);
+            self.poll(id, call, steps.into());
+        }
+        let now = at(self.now);
+        self.scheduler.advance(now);
+        self.has_opened |= self.scheduler.counts().is_breaker_open;
+        while let Some(action) = self.scheduler.next_action() {
+            match action {
+                Action::Cancel(task) => self.running.retain(|(_, other), _| *other != task.0),
+                Action::Store(reader, position) => _ = self.stored.insert(reader.0, position.offset),
+                Action::Commit => self.scheduler.complete_commit(Ok(()), now),
+                Action::CommitLast(reader) => self.scheduler.complete_last_commit(reader, Ok(()), now),
+                Action::Poll(_) | Action::Release(_) => {}
+            }
+        }
+        self.fetch() || self.scheduler.has_ready_jobs()
+    }
+
+    fn fetch(&mut self) -> bool {
+        let mut has_fetched = false;
+        for (partition, (keys, polled)) in self.logs.iter_mut().enumerate() {
+            let offsets = *polled..(*polled + 50).min(keys.len().try_into().unwrap());
+            if !offsets.is_empty() && self.scheduler.wants_records(ReaderId(partition)) {
+                *polled = offsets.end;
+                let batches =
+                    offsets.clone().map(|offset| batch(offset, Some(&keys[offset as usize].to_be_bytes())));
+                let mut records = ConsumerRecords::for_test(offsets, Vec::from_iter(batches).concat());
+                records.partition = partition.try_into().unwrap();
+                self.scheduler.add_records(ReaderId(partition), records, at(self.now));
+                has_fetched = true;
+            }
+        }
+        has_fetched
+    }
+
+    fn poll(&mut self, task: TaskId, call: Call, mut steps: VecDeque<HandlerStep>) {
+        let began_at = at(self.now);
+        let result = loop {
+            match steps.pop_front() {
+                Some(Block(time)) => self.now += time,
+                Some(Wait(cause, time)) => {
+                    self.running.insert((self.now + time, task.0), (call, steps));
+                    return self.scheduler.note_poll(task, &(began_at..at(self.now)), cause);
+                }
+                Some(Outage) => break Err(HandlerError::unavailable("the database is down")),
+                None => break Ok(()),
+            }
+        };
+        self.successes.extend(result.is_ok().then_some(call));
+        self.scheduler.note_poll(task, &(began_at..at(self.now)), OwnWork);
+        self.scheduler.complete_task(task, TaskOutcome::Handled(result), at(self.now));
+    }
+}
+
+struct LogWriter(Sender<String>);
+
+impl std::io::Write for &LogWriter {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        self.0.send(String::from_utf8_lossy(line).into_owned()).map_err(std::io::Error::other)?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+fn log_of(run: impl FnOnce()) -> Vec<String> {
+    // While only one subscriber exists, tracing lets the thread of another test disable a call site for all threads.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let (sender, lines) = channel();
+    tracing::subscriber::with_default(
+        tracing_subscriber::fmt().with_writer(Arc::new(LogWriter(sender))).finish(),
+        run,
+    );
+    lines.try_iter().collect()
+}
+
+/// Returns the given case, and then one for each seed.
+fn cases<T>(first: T, generate: impl Fn(&mut SmallRng) -> T) -> impl Iterator<Item = T> {
+    std::iter::once(first).chain(SEEDS.map(move |seed| generate(&mut SmallRng::seed_from_u64(seed))))
+}
+
+#[test]
+fn processor_14_healthy_records_wait_for_one_timeout_beside_hanging_partitions() {
+    for case in cases((100, 1, 5_000), |rng| {
+        (rng.random_range(8..120), rng.random_range(1..5), rng.random_range(500..6_000))
+    }) {
+        let (concurrency, hanging, timeout) = case;
+        let handler =
+            |call: Call| vec![Wait(Dependency, if call.partition < hanging { FOR_EVER } else { 10 })];
+        let mut service = Service::new(defaults(concurrency, Some(timeout)), handler);
+        (0..hanging).for_each(|partition| service.produce(partition, 0..400));
+        for key in 1..=450 {
+            service.run_until(key * 200);
+            service.produce(hanging, [key]);
+        }
+        service.run_until(100_000);
+        assert_eq!(service.successes.len(), 450, "{case:?}");
+        let longest_wait =
+            service.successes.iter().map(|call| call.started_at - call.key * 200).max().unwrap();
+        assert!(longest_wait <= timeout + 300, "{case:?}: {longest_wait}");
+    }
+}
+
+#[test]
+fn processor_14_healthy_backlog_keeps_a_quarter_of_the_slots() {
+    for cause in [OwnWork, Dependency] {
+        let handler = |call: Call| vec![Wait(cause, if call.partition == 0 { FOR_EVER } else { 100 })];
+        let mut service = Service::new(defaults(20, Some(2_000)), handler);
+        (0..2).for_each(|partition| service.produce(partition, 0..5_000));
+        service.run_until(30_000);
+        assert!(service.successes.len() >= 5 * 299, "{cause:?}: {}", service.successes.len());
+    }
+}
+
+#[test]
+fn processor_15_dead_database_gets_few_calls_and_full_speed_returns() {
+    let generate = |rng: &mut SmallRng| {
+        let keys = if rng.random() { 1 } else { 1_000 };
+        (rng.random_range(1..=24), keys, rng.random_range(0..50), rng.random_range(13_000..120_000))
+    };
+    for case in cases((24, 1_000, 0, 13_000), generate) {
+        let (partitions, keys, failure_time, returns_at) = case;
+        let handler = |call: Call| match (3_000..returns_at).contains(&call.started_at) {
+            true => vec![Wait(Dependency, failure_time), Outage],
+            false => vec![Wait(Dependency, 100)],
+        };
+        let mut service = Service::new(defaults(10, None), handler);
+        (0..partitions)
+            .for_each(|partition| service.produce(partition, (0..2_000).map(|index| index % keys)));
+        let log = log_of(|| service.run_until(returns_at + 5_000));
+        let calls_in = |from, length| {
+            service.calls.iter().filter(|call| (from..from + length).contains(&call.started_at)).count()
+        };
+        assert!(calls_in(3_000, 10_000) < 100, "{case:?}: {}", calls_in(3_000, 10_000));
+        assert_eq!(calls_in(returns_at + 4_000, 1_000), calls_in(2_000, 1_000), "{case:?}");
+        assert!(log.len() <= 3, "{case:?}: {log:?}");
+        assert_eq!(service.has_opened, calls_in(3_000, returns_at - 3_000) >= 20, "{case:?}");
+        assert!(!service.scheduler.counts().is_breaker_open, "{case:?}");
+        assert_eq!(service.scheduler.counts().dead_letters, 0, "{case:?}");
+    }
+}
+
+#[test]
+fn processor_15_dead_tenant_stops_no_other_and_its_retries_are_limited() {
+    for case in
+        cases((1, 2, 200), |rng| (rng.random_range(1..4), rng.random_range(2..6), rng.random_range(6..300)))
+    {
+        let (partitions, tenants, keys) = case;
+        let is_dead = |call: &Call| call.key.is_multiple_of(tenants) && call.started_at < 20_000;
+        let mut service = Service::new(defaults(20, None), |call| {
+            vec![if is_dead(&call) { Outage } else { Wait(Dependency, 50) }]
+        });
+        for index in 0..400 {
+            (0..partitions).for_each(|partition| service.produce(partition, [index % keys]));
+            service.run_until((index + 1) * 50);
+        }
+        assert!(service.successes.len() >= 190 * partitions && !service.has_opened, "{case:?}");
+        assert!(service.successes.iter().all(|call| call.started_at == call.offset as u64 * 50), "{case:?}");
+        assert!(service.scheduler.counts().retries <= 200, "{case:?}");
+        service.run_until(25_000);
+        assert_eq!(service.successes.len(), 400 * partitions, "{case:?}");
+    }
+}
+
+#[test]
+fn processor_15_probes_find_a_healthy_record_behind_failing_ones() {
+    let mut service =
+        Service::new(defaults(10, None), |call| if call.key < 400 { vec![Outage] } else { vec![] });
+    service.produce(0, 0..400);
+    service.run_until(5_000);
+    let tried = BTreeSet::from_iter(service.calls.iter().map(|call| call.key));
+    assert!(service.has_opened && tried.len() + 3 >= service.calls.len());
+    service.produce(0, [400]);
+    service.run_until(7_000);
+    assert_eq!(service.successes.len(), 1);
+}
+
+/// The steps before the last one end within the timeout, except for those that do not count.
+#[test]
+fn processor_13_only_a_hang_in_the_own_work_makes_a_dead_letter() {
+    let step = |rng: &mut SmallRng| {
+        let time = rng.random_range(1..330);
+        [Wait(OwnWork, time), Wait(Dependency, time), Wait(Producer, time * 20), Block(time)]
+            [rng.random_range(0..4)]
+    };
+    for steps in cases(vec![Wait(Dependency, 5)], |rng| vec![step(rng), step(rng), step(rng)]) {
+        for (cause, dead_letters) in [(OwnWork, 1), (Dependency, 0)] {
+            let mut service =
+                Service::new(defaults(10, Some(1_000)), |_| [&steps[..], &[Wait(cause, FOR_EVER)]].concat());
+            service.produce(0, [0]);
+            service.run_until(150_000);
+            assert_eq!(service.scheduler.counts().dead_letters, dead_letters, "{steps:?} {cause:?}");
+            assert!(service.calls.len() >= 5);
+        }
+    }
+}
+
+#[test]
+fn processor_13_slow_dependency_does_not_use_up_the_time_for_the_own_work() {
+    let mut service =
+        Service::new(defaults(10, Some(1_000)), |_| vec![Wait(Dependency, 990), Wait(OwnWork, 500)]);
+    service.produce(0, [0]);
+    service.run_until(10_000);
+    assert_eq!((service.calls.len(), service.successes.len()), (1, 1));
+}
+
+/// Only the record with the key 0 is bad.
+#[test]
+fn processor_13_blocked_thread_uses_no_attempt_of_others_and_is_logged() {
+    for case in cases((20, 3), |rng| (rng.random_range(5..150), rng.random_range(1..6))) {
+        let (time, rounds) = case;
+        let handler = |call: Call| {
+            [Block(time), Wait(OwnWork, if call.key == 0 { FOR_EVER } else { 1 })].repeat(rounds)
+        };
+        let mut service = Service::new(defaults(100, Some(1_000)), handler);
+        service.produce(0, 0..=150);
+        let log = log_of(|| service.run_until(200_000));
+        let counts = service.scheduler.counts();
+        assert_eq!((counts.successes, counts.retries, counts.dead_letters), (150, 4, 1), "{case:?}");
+        assert!(log.iter().any(|line| line.contains("block the processor's thread")), "{log:?}");
+    }
+}
+
+#[test]
+fn processor_17_handler_is_not_repeated_while_its_output_waits() {
+    let handler = |call: Call| vec![Wait(Producer, 20_000_u64.saturating_sub(call.started_at) + 5)];
+    let mut service = Service::new(defaults(100, Some(5_000)), handler);
+    service.produce(0, 0..200);
+    service.run_until(60_000);
+    assert_eq!((service.calls.len(), service.successes.len()), (200, 200));
+}
+
+#[test]
+fn processor_16_clean_shutdown_redelivers_nothing() {
+    let key_patterns: [fn(u64) -> u64; 4] = [
+        |index| if index.is_multiple_of(5) { 0 } else { index },
+        |index| index / 3,
+        |index| index / 40,
+        |index| if index.is_multiple_of(2) { index % 60 } else { index },
+    ];
+    let generate = |rng: &mut SmallRng| {
+        (rng.random_range(1..12), rng.random_range(100..=1_000), rng.random_range(1..20))
+    };
+    for case in cases((1, 200, 15), generate) {
+        let (partitions, time, rounds) = case;
+        for (pattern, key_of) in key_patterns.into_iter().enumerate() {
+            let mut rng = SmallRng::seed_from_u64(time);
+            let mut service = Service::new(defaults(100, None), |_| {
+                vec![Wait(OwnWork, time * rng.random_range(7..=12) / 10)]
+            });
+            // The first partitions have all slots for a while, and then must share them.
+            for partition in 0..partitions {
+                service.produce(partition, (0..5_000).map(key_of));
+                service.run_until(service.now + time / 2);
+            }
+            service.run_until(time * rounds);
+            let stopped_at = service.now;
+            service.scheduler.stop(Ok(()), at(stopped_at));
+            service.run_until(FOR_EVER);
+            let committed = service.stored.values().sum::<i64>() as usize;
+            assert_eq!(committed, service.calls.len(), "{case:?}, pattern {pattern}");
+            assert!(service.now - stopped_at < 9_000, "{case:?}, pattern {pattern}");
+        }
+    }
+}
