@@ -31,6 +31,7 @@ mod produce;
 mod quotas;
 mod reassign;
 mod registry;
+mod replay;
 mod schemas_cmd;
 mod security_warnings;
 mod settings;
@@ -110,6 +111,7 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
     match command {
         Command::Produce(args) => Box::pin(produce::run(&global, &args)).await,
         Command::Consume(args) => Box::pin(consume::run(&global, &args)).await,
+        Command::Replay(args) => Box::pin(replay::run(&global, &args)).await,
         Command::Topics(command) => topics::run(&global, &command).await,
         Command::Groups(command) => groups::run(&global, &command).await,
         Command::Schemas(command) => Box::pin(schemas_cmd::run(&global, &command)).await,

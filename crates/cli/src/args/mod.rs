@@ -15,6 +15,7 @@ mod metadata;
 mod produce;
 mod property;
 pub(crate) mod quotas;
+mod replay;
 pub(crate) mod schemas;
 mod tips;
 mod topic_spec;
@@ -40,6 +41,7 @@ pub(crate) use doctor::DoctorArgs;
 pub(crate) use metadata::MetadataArgs;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
 pub(crate) use property::Properties;
+pub(crate) use replay::ReplayArgs;
 pub(crate) use topic_spec::TopicSpec;
 pub(crate) use topics::{
     CreateArgs, DeleteArgs, DescribeArgs, EmptyArgs, ListArgs, OffsetsArgs, TopicsCommand,
@@ -219,6 +221,7 @@ impl Global {
 pub(crate) enum Command {
     Produce(ProduceArgs),
     Consume(ConsumeArgs),
+    Replay(ReplayArgs),
     #[command(subcommand)]
     Topics(TopicsCommand),
     #[command(subcommand)]

@@ -18,6 +18,7 @@ mod kcat;
 mod manuals;
 mod produce;
 mod read_committed;
+mod replay;
 mod rights;
 mod schema_registry;
 mod schemas;

@@ -1,0 +1,27 @@
+//! `milena replay`.
+
+use crate::support::{Sandbox, words};
+
+fn letter(value: &str) -> String {
+    let headers = r#"["own","1","__dlq.errors.topic","orders","__dlq.errors.partition","2","__dlq.errors.message","no"]"#;
+    format!("{{\"key\":\"k\",\"payload\":\"{value}\",\"headers\":{headers}}}\n")
+}
+
+#[test]
+fn processor_18_dead_letters_return_once_without_their_error_headers() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    sandbox.ok(&words("topics create -t orders -p 3"));
+    sandbox.ok(&words("topics create -t dlq -p 2"));
+    let add = |lines: String| sandbox.run_with(&words("produce dlq --json -p 1"), lines).ok();
+    add(letter("a") + &letter("b"));
+    assert_eq!(sandbox.ok(&words("replay dlq")), "dead letters replayed from dlq: 2\n");
+
+    add(letter("c") + "{\"key\":\"k\",\"payload\":\"no headers\"}\n");
+    for _ in 0..2 {
+        let error = sandbox.run(&words("replay dlq")).error(1);
+        assert!(error.contains("offset 3 of dlq-1") && error.contains("not a dead letter"), "{error}");
+    }
+    let orders = sandbox.ok(&["consume", "orders", "-e", "-f", r"%p %k %s %h\n"]);
+    assert_eq!(orders, "2 k a own=1\n2 k b own=1\n2 k c own=1\n");
+}
