@@ -101,8 +101,8 @@ pub(super) const DEFECTS: &[Defect] = &[
     Defect {
         name: "abort-does-not-rewind",
         file: "core/src/consumer/group/group_handle.rs",
-        original: "fn rewind_uncommitted(&self) {",
-        replacement: "$0 if $ON { return; }",
+        original: "fn rewind_uncommitted(&self) -> Option<Error> {",
+        replacement: "$0 if $ON { return None; }",
     },
     Defect {
         name: "aborted-records-are-returned",

@@ -105,7 +105,9 @@ impl TransactSession {
     /// Polls between two transactions, and commits the starts of partitions meanwhile.
     async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         loop {
-            self.rounds.finish_previous().await?;
+            if let Some(discarded_seek) = self.rounds.finish_previous().await? {
+                return Err(discarded_seek);
+            }
             self.next_error.take().map_or(Ok(()), Err)?;
             let polled = {
                 let mut poll = pin!(self.consumer.poll_batches());
@@ -125,6 +127,7 @@ impl TransactSession {
     /// Returns a handle that can pause partitions or end the session from other tasks.
     ///
     /// A seek in a partition of the current batch is part of its transaction: it takes effect with the commit, and an abort discards it.
+    /// If you drop the batch after such a seek, [`next`](Self::next) reports that with [`ErrorKind::Aborted`].
     /// To skip a record that cannot be handled, drop its batch first, and then seek. That also skips the earlier records of its partition
     /// in that batch.
     ///

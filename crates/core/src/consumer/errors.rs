@@ -115,6 +115,14 @@ pub(crate) fn wrong_handling(call: &str, handling: Handling) -> Error {
     Error::new(ErrorKind::Refused, Fault::Caller, format!("cannot {call}: {reason}"))
 }
 
+/// The seek has returned `Ok` long before. Without this error, a program that tries to skip a record would get it again for ever.
+pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
+    let text = format!(
+        "the seek in {partition} was aborted together with its transaction: to skip the records of a batch, drop the batch before the seek"
+    );
+    Error::new(ErrorKind::Aborted, Fault::Caller, text).at(partition)
+}
+
 /// The offset is of a deleted topic. It would skip records of the new topic with that name.
 pub(crate) fn commit_of_deleted_topic(partition: &TopicPartition) -> Error {
     let text =

@@ -159,12 +159,17 @@ async fn transactions_16_seek_is_part_of_the_transaction() -> TestResult {
     let consumer = subscribed(member(&broker).set("max.poll.records", "1"))?;
     let (control, mut session) =
         (consumer.control(), TransactSession::new(consumer, producer(&broker, "a").await?)?);
-    for expected in [None, Some(1)] {
-        let batch = copy(&mut session).await?;
-        control.seek(&first(), StartAt::Offset(2))?;
-        assert!(expected.is_none() || is_committed(batch).await?);
-        assert_eq!(committed_offset(&control).await?, expected);
-    }
+    let batch = copy(&mut session).await?;
+    control.seek(&first(), StartAt::Offset(2))?;
+    drop(batch);
+    let error = session.next().await.err().ok_or("the seek was discarded in silence")?;
+    assert!(error.to_string().contains("drop the batch before the seek"), "{error}");
+    assert_eq!(committed_offset(&control).await?, None);
+
+    let batch = copy(&mut session).await?;
+    control.seek(&first(), StartAt::Offset(2))?;
+    assert!(is_committed(batch).await?);
+    assert_eq!(committed_offset(&control).await?, Some(1));
     assert!(is_committed(copy(&mut session).await?).await?);
     assert_eq!(results(&broker).await?, ["0", "2"]);
     Ok(())

@@ -105,17 +105,19 @@ impl FetchBuffer {
         })
     }
 
-    /// Goes back to the last confirmed commit or seek. With auto-commit, the handled records count as committed.
-    pub(in crate::consumer) fn rewind(&self, partition: &TopicPartition, has_auto_commit: bool) {
-        let discarded = self.with(|state| {
+    /// Goes back to the last confirmed commit or seek. With auto-commit, the handled records count as committed. Returns the seek
+    /// that was waiting for the commit of a transaction, and is now discarded.
+    pub(in crate::consumer) fn rewind(
+        &self,
+        partition: &TopicPartition,
+        has_auto_commit: bool,
+    ) -> Option<StartAt> {
+        self.with(|state| {
             let buffered = state.restart(partition)?;
             let (id, discarded) = (buffered.id, buffered.offsets().deferred_seek());
             buffered.start = buffered.offsets().rewound(id, has_auto_commit).unwrap_or(buffered.start);
             discarded
-        });
-        if let Some(start) = discarded {
-            tracing::warn!(%partition, ?start, "a seek was aborted with its transaction: to skip the records of a batch, drop it before the seek");
-        }
+        })
     }
 
     /// Returns the paused partitions.

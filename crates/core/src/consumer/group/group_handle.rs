@@ -22,7 +22,7 @@ use crate::consumer::{
     ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset, PartitionOffsets,
     RecordOrigin, StartAt, errors,
 };
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
 use crate::requests::OffsetAndMetadata;
 use crate::signal::Signal;
@@ -662,12 +662,17 @@ impl GroupHandle {
         Ok(())
     }
 
-    pub(super) fn rewind_uncommitted(&self) {
+    /// Returns the error for a seek that was part of the aborted transaction.
+    pub(super) fn rewind_uncommitted(&self) -> Option<Error> {
+        let mut discarded_seek = None;
         let buffer = &self.consumer.buffer;
         for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
-            buffer.rewind(&partition, false);
+            if buffer.rewind(&partition, false).is_some() {
+                discarded_seek = Some(errors::seek_aborted(&partition));
+            }
             self.driver().notify();
         }
         buffer.take_loss();
+        discarded_seek
     }
 }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use super::GroupHandle;
 use crate::consumer::{FetchedBatches, Handling, PartitionOffsets};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::producer::{TransactionError, TransactionFailure, TransactionHandle};
 
 /// Keeps the positions of a consumer consistent with the transactions of a producer.
@@ -29,17 +29,17 @@ impl TransactLoop {
         Self { group, transactions }
     }
 
-    /// Waits for the end of the previous transaction. Unless it is committed, the consumer returns its records again.
+    /// Waits for the end of the previous transaction. Unless it is committed, the consumer returns its records again. Returns an error
+    /// for the application if that has discarded one of its seeks.
     ///
     /// # Errors
     /// The result is not known yet, or the producer has failed. The application must not poll.
-    pub async fn finish_previous(&self) -> Result<(), TransactionError> {
+    pub async fn finish_previous(&self) -> Result<Option<Error>, TransactionError> {
         match self.transactions.finish_abandoned().await {
             Err(TransactionError::Abortable(_)) => {}
             result => result?,
         }
-        self.group.rewind_uncommitted();
-        Ok(())
+        Ok(self.group.rewind_uncommitted())
     }
 
     /// Whether a partition returns no records until [`commit_starts`](Self::commit_starts) has succeeded, or the offsets of quiet
@@ -98,7 +98,9 @@ impl TransactLoop {
         }
         match self.transactions.commit_or_abort().await {
             Err(TransactionError::Abortable(failure)) => {
-                self.group.rewind_uncommitted();
+                if let Some(discarded_seek) = self.group.rewind_uncommitted() {
+                    tracing::warn!("{discarded_seek}");
+                }
                 if failure.is_temporary {
                     Ok(Some(failure))
                 } else {
