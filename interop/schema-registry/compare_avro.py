@@ -26,7 +26,7 @@ MORE_TOLERANT = {
     '"type" MUST be a primitive': '`{"type": NAME}`',
     "Schema fields not set yet": "a default for a record within that record",
     "StackOverflowError": "a record that always contains itself",
-    "Collection claims": "an array whose items the reader widens",
+    "(Collection|Map) claims": "an array or a map whose items the reader widens",
     r"Found (?:\S+\.)?(\S+), expecting union.*[\[ ]\1[,\]]": "a branch whose namespace has changed",
 }
 
@@ -115,7 +115,15 @@ def reading_difference(run, request, ours, theirs):
         return "a promotion takes the most exact branch"
     is_contested = has_contested_alias(request["reader"]) or "Duplicate field" in theirs.get("error", "")
     written = dict(records(request["schema"]))
-    has_moved = any(name not in written and any("aliases" in field for field in fields) for name, fields in records(request["reader"]))
+    renamed = re.search(r"the writer has (\S+), which the reader's (\S+) cannot", ours.get("error", ""))
+    readers = dict(records(request["reader"]))
+    if renamed and renamed[1] in written and renamed[2] in [*readers, "union"]:
+        return "a record with another name"
+    if ours.get("error", "").startswith("field") and has_union_of_records(parse(request["reader"]), readers):
+        return "any record of a union whose fields fit"
+    if "Invalid default" in theirs.get("error", "") and '"aliases"' in request["reader"]:
+        return "an alias for a field that occurs in a default"
+    has_moved = any(name not in written and any("aliases" in field for field in fields) for name, fields in readers.items())
     if is_contested or has_moved:
         request = request | {"reader": request["reader"].replace('"aliases"', '"ignored"')}
         ours, theirs = run.milena(**request), run.java(**request)
@@ -124,9 +132,20 @@ def reading_difference(run, request, ours, theirs):
     return None
 
 
+def parse(text):
+    return json.loads(re.sub(r"^/.*(/|\n)", "", text))
+
+
+def has_union_of_records(schema, record_names):
+    parts = schema if isinstance(schema, list) else [schema.get(key) for key in ("type", "fields", "items", "values")] if isinstance(schema, dict) else []
+    names = [str(part.get("name") if isinstance(part, dict) else part) for part in parts]
+    count = sum(any(f".{record}".endswith(f".{name}") for record in record_names) for name in names)
+    return count > 1 or any(has_union_of_records(part, record_names) for part in parts)
+
+
 def records(text):
     """Yields the full name and the fields of each record."""
-    open_types = [(json.loads(re.sub(r"^/.*(/|\n)", "", text)), "")]
+    open_types = [(parse(text), "")]
     for schema, namespace in open_types:
         if isinstance(schema, list):
             open_types += [(branch, namespace) for branch in schema]
@@ -134,7 +153,7 @@ def records(text):
             namespace = namespace if schema.get("namespace") is None else schema["namespace"]
             name = schema["name"] if "." in schema["name"] else f"{namespace}.{schema['name']}"
             open_types += [(field["type"], name.rsplit(".", 1)[0]) for field in schema["fields"]]
-            yield name, schema["fields"]
+            yield name.lstrip("."), schema["fields"]
         elif isinstance(schema, dict):
             open_types += [(schema.get(key), namespace) for key in ("items", "values")]
 

@@ -63,7 +63,7 @@ def new_scalar(random, field):
     if bounds := ranges.get(field.cpp_type):
         return random.choice([random.randrange(*bounds), *(number for number in INTEGERS if number in range(*bounds))])
     if field.enum_type:
-        return random.choice([*field.enum_type.values_by_number, 0 if field.enum_type.is_closed else 77])
+        return random.choice([*field.enum_type.values_by_number, *([] if field.enum_type.is_closed else [77])])
     others = {field.TYPE_BOOL: [False, True], field.TYPE_STRING: TEXTS, field.TYPE_BYTES: [b"", b"\0", random.randbytes(4)]}
     return random.choice(others.get(field.type, [*FLOATS, math.ldexp(random.random(), random.randint(-150, 127))]))
 
