@@ -25,6 +25,7 @@ STRICTER = {
 MORE_TOLERANT = {
     '"type" MUST be a primitive': '`{"type": NAME}`',
     "Schema fields not set yet": "a default for a record within that record",
+    "Duplicate in union:.*(T\\d|2-t)": "an alias that merges two branches",
     "StackOverflowError": "a record that always contains itself",
     "(Collection|Map) claims": "an array or a map whose items the reader widens",
     r"Found (?:\S+\.)?(\S+), expecting union.*[\[ ]\1[,\]]": "a branch whose namespace has changed",
