@@ -44,7 +44,7 @@ test('ui_37_each_format_is_produced_and_followed', async () => {
     await produce('{"city":"Köln","count":"many"}');
     await expectText(page.locator('aside [role=alert]'), /^The value cannot be written with schema \d+: .*count/);
     await produce('{"city":"Köln","count":3}');
-    await expectText(values(page), /^\{"city":"Köln","count":3\}$/);
+    await expectText(values(page), format === 'protobuf' ? /^Order \{"city":"Köln","count":3\}$/ : /^\{"city":"Köln","count":3\}$/);
     assert.deepEqual(await lastBytes(ui, topic), [key, value]);
     const command = await page.locator('aside .command code').textContent();
     const { closed, log } = launch('/bin/bash', ['-c', command.replace('milena', '"$0"'), MILENA]);
