@@ -358,7 +358,8 @@ fn handle_partition(
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);
         }
-        code if code.is_unknown() => {
+        // Java's consumer only logs such an error, whereas librdkafka reports it like those of the last arm.
+        code if code.is_unknown() && !turn.state.buffer.handling().is_librdkafka() => {
             tracing::warn!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);
         }
