@@ -292,8 +292,9 @@ impl PartitionOffsets {
     }
 
     /// The assignment has ended. Returns the position if there are uncommitted records, which the next owner gets again.
+    /// With librdkafka, the hook of a lost partition also sees a position that is committed.
     pub(super) fn revoked(&self) -> Option<i64> {
-        offset_of(self.uncommitted())
+        if self.handling.is_librdkafka() { self.delivered() } else { offset_of(self.uncommitted()) }
     }
 
     fn is_in_transaction(&self) -> bool {
