@@ -33,7 +33,7 @@ pub use fetch_buffer::{FetchOutcome, PartitionStatus};
 pub use fetched_batches::{
     BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of,
 };
-pub use partition_offsets::Handling;
+pub use partition_offsets::{CommitOccasion, Handling};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
 use crate::client::{CallQueue, ClientEngine};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use milena::consumer::OffsetAndMetadata;
 use milena::{TopicPartition, engines};
-use milena_core::consumer::RecordOrigin;
 use milena_core::consumer::group::{OffsetsByPartition, RecordOffsets};
+use milena_core::consumer::{CommitOccasion, RecordOrigin};
 use tokio::task::JoinHandle;
 
 use super::assignment::Assignment;
@@ -44,8 +44,9 @@ impl ConsumerCore {
 
     /// Returns the stored offsets, also those that were committed before: the coordinator may have others by now.
     pub(super) fn stored_offsets(&self, assignment: &Assignment) -> KafkaResult<RecordOffsets> {
-        let stored_of =
-            |name: &TopicPartition| Some((name.clone(), self.group().stored_offset(name, false)?));
+        let stored_of = |name: &TopicPartition| {
+            Some((name.clone(), self.group().stored_offset(name, CommitOccasion::Call)?))
+        };
         let stored = assignment.partitions.keys().filter_map(stored_of).collect();
         // Lost partitions have no stored offsets any more, which must not look like a successful commit.
         if self.group().has_lost_partitions() && !assignment.partitions.is_empty() {
@@ -67,10 +68,11 @@ impl ConsumerCore {
         results.into_iter().reduce(Result::or).unwrap_or(Ok(()))
     }
 
-    /// Commits the stored offsets that have changed, as librdkafka does.
+    /// Commits stored offsets if enable.auto.commit is on.
     pub(super) fn auto_commit(
         self: &Arc<Self>,
         assignment: &mut Assignment,
+        occasion: CommitOccasion,
         is_included: impl Fn(&TopicPartition) -> bool,
     ) {
         if !self.commits_automatically {
@@ -78,7 +80,7 @@ impl ConsumerCore {
         }
         let included = assignment.partitions.keys().filter(|name| is_included(name));
         let changed =
-            included.filter_map(|name| Some((name.clone(), self.group().stored_offset(name, true)?)));
+            included.filter_map(|name| Some((name.clone(), self.group().stored_offset(name, occasion)?)));
         let changed = changed.collect();
         self.commit(assignment, changed);
     }

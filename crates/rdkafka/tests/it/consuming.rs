@@ -296,8 +296,10 @@ fn rdkafka_60_commit_of_stored_offsets_does_not_undo_a_later_one() {
     while next_offset(&consumer) < 4 {}
     consumer.commit(&list(1, Offset::Offset(7)), CommitMode::Sync).unwrap();
     consumer.commit_consumer_state(CommitMode::Sync).unwrap();
-    drop(consumer);
     assert_eq!(cluster.committed(), Offset::Offset(7));
+    // Only the last auto-commit does, as in librdkafka.
+    drop(consumer);
+    assert_eq!(cluster.committed(), Offset::Offset(5));
 }
 
 #[test]

@@ -19,8 +19,8 @@ use super::{
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
 use crate::consumer::{
-    ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset, PartitionOffsets,
-    RecordOrigin, StartAt, errors,
+    CommitOccasion, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset,
+    PartitionOffsets, RecordOrigin, StartAt, errors,
 };
 use crate::error::{Error, Result};
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
@@ -516,17 +516,14 @@ impl GroupHandle {
         self.consumer.buffer.with_offsets(partition, store) == Some(true)
     }
 
-    /// Returns the offset to commit with [`Handling::Librdkafka`]. Auto-commit leaves out one that the group already has.
+    /// Returns the offset to commit with [`Handling::Librdkafka`].
     pub fn stored_offset(
         &self,
         partition: &TopicPartition,
-        is_automatic: bool,
+        occasion: CommitOccasion,
     ) -> Option<(OffsetAndMetadata, RecordOrigin)> {
         self.consumer.buffer.with_offsets(partition, |offsets| {
-            let (stored, metadata) = offsets.stored_offset()?;
-            if is_automatic && offsets.committed() == Some(stored.offset) {
-                return None;
-            }
+            let (stored, metadata) = offsets.stored_offset(occasion)?;
             let offset =
                 OffsetAndMetadata { metadata: metadata.to_owned(), ..OffsetAndMetadata::of_position(stored) };
             Some((offset, offsets.origin()))

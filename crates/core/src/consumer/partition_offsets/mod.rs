@@ -17,6 +17,8 @@
 #[cfg(test)]
 mod model;
 
+use std::cmp::Ordering;
+
 use milena_protocol::Uuid;
 
 use super::{FetchId, FetchPosition, FetchStart, RecordOrigin, StartAt};
@@ -49,6 +51,18 @@ impl Handling {
     pub(super) fn is_librdkafka(self) -> bool {
         matches!(self, Self::Librdkafka { .. })
     }
+}
+
+/// Why the stored offsets are committed with [`Handling::Librdkafka`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommitOccasion {
+    /// The timer of auto-commit. It leaves out an offset that the group already has.
+    Timer,
+    /// A call of the program.
+    Call,
+    /// The last auto-commit of an assignment. It also writes an offset below the group's, so a program that stores the offset of a
+    /// failed record before it closes gets that record again.
+    Unassignment,
 }
 
 /// The offsets of one assignment of a partition.
@@ -367,11 +381,21 @@ impl PartitionOffsets {
     }
 
     /// Returns the stored offset with its metadata, for librdkafka's commits. It must not undo a higher commit of the program, unless the
-    /// partition has gone back behind that commit since.
-    pub(super) fn stored_offset(&self) -> Option<(FetchPosition, &str)> {
+    /// partition has gone back behind that commit since, or the assignment ends.
+    pub(super) fn stored_offset(&self, occasion: CommitOccasion) -> Option<(FetchPosition, &str)> {
         let stored = self.handled?;
         let has_gone_back = self.restart.is_some() && offset_of(self.restart) < self.committed;
-        (Some(stored.offset) >= self.committed || has_gone_back).then_some((stored, &self.metadata))
+        let is_included = match (occasion, Some(stored.offset).cmp(&self.committed)) {
+            (CommitOccasion::Unassignment, _) | (_, Ordering::Greater) => true,
+            (_, Ordering::Equal) => occasion == CommitOccasion::Call,
+            (_, Ordering::Less) => has_gone_back,
+        };
+        is_included.then_some((stored, &self.metadata))
+    }
+
+    /// Returns where to fetch the undelivered records again, unless the start is still being looked up.
+    pub(super) fn resumption(&self) -> Option<FetchStart> {
+        Some(FetchStart::Resume(self.position?, self.origin.topic_id))
     }
 
     /// Returns the position, if it has moved since the last commit or seek, or if a seek waits for its commit.
