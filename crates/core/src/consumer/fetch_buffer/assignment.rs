@@ -80,7 +80,12 @@ impl FetchBuffer {
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
     pub(in crate::consumer) fn set_paused(&self, partition: &TopicPartition, is_paused: bool) -> bool {
-        self.with(|state| state.set_flag(partition, |buffered| &mut buffered.is_paused, is_paused))
+        self.with(|state| {
+            if !is_paused {
+                state.forget_end_of_paused(partition);
+            }
+            state.set_flag(partition, |buffered| &mut buffered.is_paused, is_paused)
+        })
     }
 
     /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is not assigned.
@@ -211,6 +216,22 @@ impl BufferState {
         // The session has to commit this start.
         if self.options.handling == Handling::Transaction {
             self.wakers.extend(self.reader.waker.take());
+        }
+    }
+
+    /// Fetches a paused partition again from its position, if its end was found before. The log may have grown during the pause, so a
+    /// program that resumes and reads to the end needs a new [`EndReached`](crate::consumer::FetchOutcome::EndReached), and not the old one.
+    fn forget_end_of_paused(&mut self, partition: &TopicPartition) {
+        let Some(buffered) = self.partitions.get_mut(partition) else { return };
+        if !buffered.is_paused
+            || buffered.log.reported_end.is_none()
+            || buffered.health != PartitionHealth::Good
+        {
+            return;
+        }
+        let Some(start) = buffered.offsets().resumption() else { return };
+        if let Some(buffered) = self.restart(partition) {
+            buffered.start = start;
         }
     }
 
