@@ -11,6 +11,7 @@ use milena_core::consumer::{ConsumerHandle, FetchOutcome};
 
 use super::queues::{FetchDecoder, FetchQueue, ReadStop, ReadTotals, UnreadLimit};
 use crate::config::NativeClientConfig;
+use crate::error::RDKafkaErrorCode;
 use crate::topic_partition_list::NO_OFFSET;
 use crate::{Offset, Statistics};
 
@@ -85,14 +86,21 @@ impl Assignment {
         self.core.reassign(name, offset.to_start()) && self.apply_pause(name)
     }
 
-    /// Returns false if the partition is not in the program's assignment.
-    pub(super) fn seek(&self, name: &TopicPartition, offset: Offset) -> bool {
-        let is_assigned = self.partitions.contains_key(name);
-        if is_assigned {
-            // The group may have taken the partition already. The program learns that only in its next poll (rdkafka_67).
-            self.core.seek(name, offset.to_start());
+    /// Fails if the partition is not in the program's assignment.
+    pub(super) fn seek(&self, name: &TopicPartition, offset: Offset) -> Result<(), RDKafkaErrorCode> {
+        if !self.partitions.contains_key(name) {
+            let exists = self
+                .core
+                .metadata()
+                .view()
+                .cluster
+                .topic(&name.topic)
+                .is_some_and(|topic| (0..topic.partitions.len() as i32).contains(&name.partition));
+            return Err(if exists { RDKafkaErrorCode::State } else { RDKafkaErrorCode::UnknownPartition });
         }
-        is_assigned
+        // The group may have taken the partition already. The program learns that only in its next poll (rdkafka_67).
+        self.core.seek(name, offset.to_start());
+        Ok(())
     }
 
     pub(super) fn wake_partition_queues(&self) {

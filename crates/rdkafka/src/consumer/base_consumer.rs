@@ -315,7 +315,13 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     ) -> KafkaResult<()> {
         self.core.check_group().map_err(KafkaError::ConsumerCommit)?;
         let mut assignment = self.core.assignment.lock();
-        let offsets = offsets(&assignment)?;
+        let offsets = match (offsets(&assignment), mode) {
+            (Err(error), CommitMode::Async) => {
+                self.core.events.push(ClientEvent::Commit(Err(error), TopicPartitionList::new()));
+                return Ok(());
+            }
+            (offsets, _) => offsets?,
+        };
         if matches!(mode, CommitMode::Async) {
             self.core.commit_async(&mut assignment, offsets);
             return Ok(());

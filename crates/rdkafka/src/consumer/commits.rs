@@ -55,8 +55,11 @@ impl ConsumerCore {
         Ok(stored)
     }
 
-    /// Fails only if no partition is assigned. The list gets the result of each one.
+    /// Fails with enable.auto.offset.store, or if no partition is assigned. The list gets the result of each one.
     pub(super) fn store_list(&self, list: &TopicPartitionList) -> KafkaResult<()> {
+        if self.stores_automatically {
+            return Err(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument));
+        }
         let (mut offsets, mut results) = (list.to_commit(), Vec::new());
         list.update(|name, value| {
             let Some(result) = offsets.remove(name).map(|offset| self.store(name, &offset, None)) else {

@@ -37,6 +37,7 @@ pub(super) struct ConsumerCore {
     pub(super) commits: watch::Sender<()>,
     pub(super) has_group: bool,
     pub(super) commits_automatically: bool,
+    pub(super) stores_automatically: bool,
     /// Whether the program has polled since the last check.
     has_polled: AtomicBool,
     /// The number of consecutive checks at which a rebalance has waited for a poll of the main queue.
@@ -62,6 +63,7 @@ impl ConsumerCore {
             commits: watch::Sender::new(()),
             has_group: config.given("group.id").is_some(),
             commits_automatically: config.flag("enable.auto.commit"),
+            stores_automatically: config.flag("enable.auto.offset.store"),
             has_polled: AtomicBool::new(false),
             stalled_checks: AtomicU32::new(0),
             last_membership: Mutex::default(),

@@ -142,13 +142,12 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
         }
         offset.to_raw().ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
-        let is_assigned =
-            self.base_consumer().core.assignment.lock().seek(&TopicPartition::new(topic, partition), offset);
-        if is_assigned {
-            Ok(())
-        } else {
-            Err(KafkaError::Seek(RDKafkaErrorCode::UnknownPartition.description()))
-        }
+        self.base_consumer()
+            .core
+            .assignment
+            .lock()
+            .seek(&TopicPartition::new(topic, partition), offset)
+            .map_err(|code| KafkaError::Seek(code.description()))
     }
 
     /// Like [`seek`](Self::seek), for several partitions. The list gets the result of each one.
@@ -161,10 +160,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
         }
         let assignment = self.base_consumer().core.assignment.lock();
-        offsets.update(|name, value| {
-            value.error =
-                (!assignment.seek(name, value.offset)).then_some(RDKafkaErrorCode::UnknownPartition);
-        });
+        offsets.update(|name, value| value.error = assignment.seek(name, value.offset).err());
         Ok(offsets)
     }
 
@@ -201,7 +197,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         self.base_consumer().core.store(&name, &offset, Some(origin))
     }
 
-    /// Stores these offsets as they are for the next commit.
+    /// Stores these offsets as they are for the next commit. It needs `enable.auto.offset.store=false`.
     fn store_offsets(&self, offsets: &TopicPartitionList) -> KafkaResult<()> {
         self.base_consumer().core.store_list(offsets)
     }
