@@ -4,6 +4,7 @@
 
 pub(super) mod calls;
 
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -14,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-use self::calls::{CommitMode, Consumer};
+use self::calls::{CommitMode, Consumer, RebalanceProtocol};
 use super::assignment::Assignment;
 use super::member::ConsumerCore;
 use super::queues::{FetchQueue, ReadStop};
@@ -43,8 +44,9 @@ pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Held by the poll that runs callbacks. No thread waits for it.
     callbacks: Mutex<()>,
     pub(super) is_assignment_lost: AtomicBool,
-    /// Whether the last rebalance event was an assignment, which may be empty.
-    has_assignment: AtomicBool,
+    /// Whether the last callback has given an eager member no partitions. librdkafka revokes even such an assignment, so programs
+    /// can rely on the two callbacks taking turns. Milena's consumer instead has an empty revocation before each join.
+    owes_empty_revocation: AtomicBool,
 }
 
 impl FromClientConfig for BaseConsumer {
@@ -70,7 +72,7 @@ impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
             closing: OnceLock::new(),
             callbacks: Mutex::new(()),
             is_assignment_lost: AtomicBool::new(false),
-            has_assignment: AtomicBool::new(false),
+            owes_empty_revocation: AtomicBool::new(false),
         })
     }
 }
@@ -117,8 +119,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         for name in assignment.partitions() {
             self.core.group().consumer().pause(name);
         }
+        let must_revoke = self.core.group().is_member() && assignment.count() > 0
+            || self.owes_empty_revocation.load(Ordering::Relaxed);
         // A second panic would abort the process.
-        if self.core.group().is_member() && assignment.count() > 0 && !std::thread::panicking() {
+        if must_revoke && !std::thread::panicking() {
             self.context().rebalance(
                 self,
                 RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS,
@@ -173,9 +177,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
         if queue.partition.is_none()
             && self.polls().is_notified()
-            && let Err(error) = self.run_callbacks()
+            && let ControlFlow::Break(error) = self.run_callbacks()
         {
-            return Some(Err(error));
+            return error.map(Err);
         }
         if queue.partition.is_some() && self.core.take_stalled_rebalance() && !self.callbacks.is_locked() {
             self.report_stalled_rebalance();
@@ -198,14 +202,18 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         self.context().error(KafkaError::Global(RDKafkaErrorCode::PollExceeded), reason);
     }
 
-    /// Runs the callbacks that are due, unless another poll does. Stops at an error for the program.
+    /// Runs the callbacks that are due, unless another poll does. Breaks at an error for the program, and after a rebalance
+    /// callback: as in rdkafka, a program that polls without waiting can react to a rebalance before it gets the next record.
     #[cold]
-    fn run_callbacks(&self) -> KafkaResult<()> {
-        let Some(running) = self.callbacks.try_lock() else { return Ok(()) };
+    fn run_callbacks(&self) -> ControlFlow<Option<KafkaError>> {
+        let Some(running) = self.callbacks.try_lock() else { return ControlFlow::Continue(()) };
         self.polls().take_notification();
-        let result = self.handle_client_events().and_then(|()| self.handle_group_events());
+        let result = match self.handle_client_events().and_then(|()| self.handle_group_event()) {
+            Ok(false) => ControlFlow::Continue(()),
+            ended => ControlFlow::Break(ended.err()),
+        };
         drop(running);
-        if result.is_err() || self.polls().is_notified() {
+        if result.is_break() || self.polls().is_notified() {
             self.polls().notify();
         }
         result
@@ -231,26 +239,46 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         Ok(())
     }
 
-    fn handle_group_events(&self) -> KafkaResult<()> {
-        while !self.is_closing() {
-            if self.core.group().take_overdue_poll() {
-                let reason = "the consumer has left its group, because the program has not polled for max.poll.interval.ms";
-                let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
-                return Err(KafkaError::MessageConsumption(self.client.explain(error)));
+    /// Returns whether the event was a rebalance.
+    fn handle_group_event(&self) -> KafkaResult<bool> {
+        if self.is_closing() {
+            return Ok(false);
+        }
+        if self.core.group().take_overdue_poll() {
+            let reason = "the consumer has left its group, because the program has not polled for max.poll.interval.ms";
+            let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
+            return Err(KafkaError::MessageConsumption(self.client.explain(error)));
+        }
+        match self.core.group_event() {
+            Some(GroupEvent::Rebalance(event)) => {
+                self.rebalance(&event);
+                Ok(true)
             }
-            match self.core.group_event() {
-                Some(GroupEvent::Rebalance(event)) => self.rebalance(&event),
-                Some(GroupEvent::Failed(error)) => {
-                    if !error.is_fatal() {
-                        return Err(KafkaError::MessageConsumption(self.client.explain(error.into())));
-                    }
-                    self.core.events.explain(error);
-                    break;
+            Some(GroupEvent::Failed(error)) => {
+                if !error.is_fatal() {
+                    return Err(KafkaError::MessageConsumption(self.client.explain(error.into())));
                 }
-                _ => break,
+                self.core.events.explain(error);
+                Ok(false)
+            }
+            _ => {
+                let is_unsubscribed = self.core.subscription.lock().is_empty();
+                Ok(is_unsubscribed && self.revoke_empty_assignment())
             }
         }
-        Ok(())
+    }
+
+    /// Returns whether there was an empty assignment to revoke.
+    fn revoke_empty_assignment(&self) -> bool {
+        let is_owed = self.owes_empty_revocation.swap(false, Ordering::Relaxed);
+        if is_owed {
+            self.context().rebalance(
+                self,
+                RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS,
+                &mut TopicPartitionList::new(),
+            );
+        }
+        is_owed
     }
 
     fn rebalance(&self, event: &RebalanceEvent) {
@@ -261,12 +289,13 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             }
         };
         let is_assignment = matches!(event, RebalanceEvent::Assigned(_));
-        let had_assignment = self.has_assignment.swap(is_assignment, Ordering::Relaxed);
-        // Kafka's eager protocol also revokes before the first join. librdkafka revokes only after an assignment.
-        if !is_assignment && !had_assignment && partitions.is_empty() {
+        if !is_assignment && partitions.is_empty() {
+            self.revoke_empty_assignment();
             self.core.group().complete_rebalance_event(event, true);
             return;
         }
+        let is_eager = self.rebalance_protocol() == RebalanceProtocol::Eager;
+        self.owes_empty_revocation.store(is_eager && partitions.is_empty(), Ordering::Relaxed);
         self.core.note_membership();
         // A new partition is read when the program has assigned it.
         for name in partitions {
@@ -293,7 +322,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
         // After `unsubscribe`, the group must take its partitions back before the program can have its own.
-        let is_leaving = || self.core.subscription.lock().is_empty() && self.core.group().is_member();
+        let is_leaving = || {
+            self.core.subscription.lock().is_empty()
+                && (self.core.group().is_member() || self.owes_empty_revocation.load(Ordering::Relaxed))
+        };
         if added.count() > 0 && is_leaving() && !self.callbacks.is_locked() {
             let left = self.polls().wait(Some(Instant::now() + CLOSE_TIMEOUT), || {
                 _ = self.run_callbacks();

@@ -200,11 +200,15 @@ impl ConsumerCore {
         self.is_managed() || !self.assignment.lock().partitions.is_empty()
     }
 
-    pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str]) -> KafkaResult<()> {
+    /// With `revokes_all`, the member first gives up its partitions, also if the topics stay the same. Programs use that to return to
+    /// their committed offsets.
+    pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str], revokes_all: bool) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let selection = selection_of(topics).map_err(KafkaError::Subscription)?;
         if !self.is_managed() {
             self.change_assignment(|_| true, &TopicPartitionList::new())?;
+        } else if revokes_all {
+            self.group().select(None);
         }
         *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
         self.group().select(Some(selection));
@@ -219,6 +223,7 @@ impl ConsumerCore {
         if self.is_managed() {
             self.subscription.lock().clear();
             self.group().select(None);
+            self.events.notifier.notify();
         }
     }
 

@@ -95,7 +95,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular expression.
     fn subscribe(&self, topics: &[&str]) -> KafkaResult<()> {
-        self.base_consumer().core.subscribe(topics)
+        let is_eager = !self.client().is_forked() && self.rebalance_protocol() == RebalanceProtocol::Eager;
+        self.base_consumer().core.subscribe(topics, is_eager)
     }
 
     /// Leaves the group. The next poll revokes the partitions.
