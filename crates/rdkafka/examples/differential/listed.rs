@@ -1,0 +1,188 @@
+//! The deliberate differences from librdkafka. Each one is listed under "What differs" in docs/from-rdkafka.md.
+//!
+//! A rule accepts only the values that the book describes. In particular, no rule explains a difference in the delivered records,
+//! and the package's group may only have a higher offset where librdkafka is unable to commit.
+
+use crate::transcript::ObservedStep;
+
+pub(crate) struct ListedDifference {
+    /// A phrase from the book.
+    pub(crate) name: &'static str,
+    /// Whether the group's offsets or the logs differ afterwards, so that the rest of the script cannot be compared.
+    pub(crate) changes_state: bool,
+    pub(crate) explains: fn(&Mismatch<'_>) -> bool,
+}
+
+pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
+    ListedDifference {
+        name: "Nothing to commit is `Ok`",
+        changes_state: false,
+        explains: |mismatch| mismatch.is_call("commit") && mismatch.only_replaces("NoOffset", "ok"),
+    },
+    ListedDifference {
+        name: "also sends stored offsets that the group already has",
+        changes_state: false,
+        explains: |mismatch| {
+            mismatch.line().contains("failing-commit")
+                && mismatch.is_call("commit")
+                && mismatch.theirs == "NoOffset"
+        },
+    },
+    ListedDifference {
+        name: "`assign` and `incremental_assign` both work with each rebalance protocol",
+        changes_state: true,
+        explains: |mismatch| {
+            mismatch.subject.ends_with("assign")
+                && mismatch.only_replaces("Subscription error: Local: Erroneous state", "ok")
+        },
+    },
+    ListedDifference {
+        name: "a further `subscribe` leaves the group and joins it again",
+        changes_state: true,
+        explains: |mismatch| {
+            let is_extra_round = mismatch
+                .ours
+                .split_once(", ")
+                .is_some_and(|(first, second)| first.replace("revoke", "assign") == second);
+            mismatch.is_call("callbacks")
+                && mismatch.theirs.is_empty()
+                && is_extra_round
+                && mismatch.follows_repeated_subscription()
+        },
+    },
+    ListedDifference {
+        name: "`commit_callback` runs for each commit",
+        changes_state: false,
+        explains: |mismatch| mismatch.is_call("commit_callback") && mismatch.theirs.is_empty(),
+    },
+    ListedDifference {
+        name: "is reported once until a fetch succeeds",
+        changes_state: false,
+        explains: |mismatch| {
+            mismatch.subject.ends_with(" errors")
+                && mismatch.theirs.split(", ").all(|error| error == mismatch.ours)
+        },
+    },
+    ListedDifference {
+        name: "A commit of lost partitions fails with `AssignmentLost`",
+        changes_state: false,
+        explains: |mismatch| {
+            mismatch.is_call("commit") && mismatch.only_replaces("UnknownMemberId", "AssignmentLost")
+        },
+    },
+    ListedDifference {
+        name: "A record for a missing topic always fails in its delivery callback",
+        changes_state: false,
+        explains: |mismatch| mismatch.only_replaces("UnknownTopic in send", "UnknownTopicOrPartition"),
+    },
+    ListedDifference {
+        name: "`retries` also limits the retries after a leader change",
+        changes_state: true,
+        explains: |mismatch| mismatch.ours == "NotLeaderForPartition" && mismatch.follows("set retries"),
+    },
+    ListedDifference {
+        name: "A member cannot read or commit partitions that its group has not assigned to it",
+        changes_state: true,
+        explains: |mismatch| {
+            mismatch.is_call("commit of a foreign partition") && mismatch.ours == "AssignmentLost"
+        },
+    },
+    ListedDifference {
+        name: "After `unsubscribe` and `assign`, commits work",
+        changes_state: true,
+        explains: |mismatch| {
+            let is_refused = mismatch.theirs.starts_with("UnknownMemberId")
+                || mismatch.theirs.is_empty() && mismatch.group_offsets().is_some();
+            is_refused && mismatch.follows_assignment_after_leaving()
+        },
+    },
+    ListedDifference {
+        name: "a stored offset is committed although it is lower",
+        changes_state: true,
+        explains: |mismatch| {
+            let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
+            let has_gone_back = mismatch.follows_rewind(partition) || mismatch.follows_named_start(partition);
+            mismatch.theirs.is_empty() && ours < theirs && has_gone_back
+        },
+    },
+    ListedDifference {
+        name: "A seek back also lowers the stored offset",
+        changes_state: true,
+        explains: |mismatch| {
+            let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
+            ours < theirs && mismatch.follows_rewind(partition)
+        },
+    },
+];
+
+/// A subject with different values in one step. A value is empty if the client has not observed the subject.
+pub(crate) struct Mismatch<'a> {
+    pub(crate) subject: &'a str,
+    pub(crate) theirs: &'a str,
+    pub(crate) ours: &'a str,
+    /// The steps so far, including this one.
+    pub(crate) their_steps: &'a [ObservedStep],
+    pub(crate) our_steps: &'a [ObservedStep],
+}
+
+impl Mismatch<'_> {
+    fn line(&self) -> &str {
+        self.our_steps.last().map_or("", |step| &step.line)
+    }
+
+    /// Whether the last subscription before this step repeats an earlier one of its member.
+    fn follows_repeated_subscription(&self) -> bool {
+        let mut lines = self
+            .our_steps
+            .iter()
+            .rev()
+            .skip(1)
+            .map(|step| &step.line)
+            .filter(|line| line.contains("subscribe"));
+        lines.next().is_some_and(|last| lines.find(|line| line[..1] == last[..1]) == Some(last))
+    }
+
+    fn is_call(&self, name: &str) -> bool {
+        self.subject.split_once(' ').is_some_and(|(_, call)| call.starts_with(name))
+    }
+
+    /// Whether all values are equal, except that we have `replacement` where librdkafka has `original`.
+    fn only_replaces(&self, original: &str, replacement: &str) -> bool {
+        let (theirs, ours) = (self.theirs.split(", "), self.ours.split(", "));
+        theirs.clone().count() == ours.clone().count()
+            && theirs
+                .zip(ours)
+                .all(|(theirs, ours)| theirs == ours || theirs == original && ours == replacement)
+    }
+
+    fn follows(&self, text: &str) -> bool {
+        self.our_steps.iter().any(|step| step.line.contains(text))
+    }
+
+    fn follows_assignment_after_leaving(&self) -> bool {
+        let earlier = &self.our_steps[..self.our_steps.len() - 1];
+        earlier
+            .windows(2)
+            .any(|pair| pair[0].line == "a unsubscribe" && pair[1].line.starts_with("a assign "))
+    }
+
+    fn follows_rewind(&self, partition: &str) -> bool {
+        self.follows(&format!("seek {partition}"))
+            || self.follows("seek *")
+            || self.follows(&format!("{partition} OFFSET_OUT_OF_RANGE"))
+    }
+
+    fn follows_named_start(&self, partition: &str) -> bool {
+        let names_start = |line: &str| line.contains("assign ") && line.contains(&format!("{partition}="));
+        self.follows("pre-assign start") || self.our_steps.iter().any(|step| names_start(&step.line))
+    }
+
+    /// If the subject is a committed offset, returns its partition with librdkafka's current offset and ours.
+    fn group_offsets(&self) -> Option<(&str, Option<i64>, Option<i64>)> {
+        let partition = self.subject.strip_prefix("group offset ")?;
+        let current = |steps: &[ObservedStep]| {
+            steps.iter().rev().find_map(|step| step.value(self.subject).rsplit(", ").next()?.parse().ok())
+        };
+        Some((partition, current(self.their_steps), current(self.our_steps)))
+    }
+}
