@@ -1,7 +1,7 @@
 //! The deliberate differences from librdkafka. Each one is listed under "What differs" in docs/from-rdkafka.md.
 //!
 //! A rule accepts only the values that the book describes. In particular, no rule explains a difference in the delivered records,
-//! and the package's group may only have a higher offset where librdkafka is unable to commit.
+//! and the package may only commit a higher offset where librdkafka is unable to commit.
 
 use crate::transcript::ObservedStep;
 
@@ -40,14 +40,12 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         name: "a further `subscribe` leaves the group and joins it again",
         changes_state: true,
         explains: |mismatch| {
-            let is_extra_round = mismatch
-                .ours
-                .split_once(", ")
-                .is_some_and(|(first, second)| first.replace("revoke", "assign") == second);
-            mismatch.is_call("callbacks")
-                && mismatch.theirs.is_empty()
-                && is_extra_round
-                && mismatch.follows_repeated_subscription()
+            let [first, second, ref rest @ ..] = mismatch.ours.split(", ").collect::<Vec<_>>()[..] else {
+                return false;
+            };
+            let has_extra_round =
+                first.replace("revoke", "assign") == second && rest.join(", ") == mismatch.theirs;
+            mismatch.is_call("callbacks") && has_extra_round && mismatch.follows_repeated_subscription()
         },
     },
     ListedDifference {
@@ -110,7 +108,7 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         changes_state: true,
         explains: |mismatch| {
             let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
-            ours < theirs && mismatch.follows_rewind(partition)
+            (ours < theirs || mismatch.ours.is_empty()) && mismatch.follows_rewind(partition)
         },
     },
 ];

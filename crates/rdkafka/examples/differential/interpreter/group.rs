@@ -33,7 +33,8 @@ pub(super) struct ScriptGroup<C: HookContext> {
     /// The committed offsets that were last reported.
     committed: BTreeMap<String, i64>,
     has_commit_timer: bool,
-    is_settled: bool,
+    /// The number of changes of the membership since the group was last stable.
+    unsettled_changes: usize,
 }
 
 impl<C: HookContext> ScriptGroup<C> {
@@ -55,7 +56,7 @@ impl<C: HookContext> ScriptGroup<C> {
             ends: PARTITIONS.map(|name| (name.to_owned(), INITIAL_RECORDS)).into(),
             committed: BTreeMap::new(),
             has_commit_timer,
-            is_settled: true,
+            unsettled_changes: 0,
         }
     }
 
@@ -112,12 +113,12 @@ impl<C: HookContext> ScriptGroup<C> {
             ["expire"] => {
                 self.report_commits();
                 self.host.execute(HostCall::Expire { client: name.to_owned() });
-                self.is_settled = false;
+                self.unsettled_changes += 1;
                 self.settle()?;
             }
             ["close"] => {
                 self.members.remove(name).into_iter().for_each(ScriptMember::close);
-                self.is_settled = false;
+                self.unsettled_changes += 1;
                 self.settle()?;
             }
             _ => self.member(name).call(step),
@@ -145,7 +146,7 @@ impl<C: HookContext> ScriptGroup<C> {
         let is_starting = |member: &ScriptMember<C>| {
             member.state().assigned.get(partition).is_some_and(|progress| progress.next_offset.is_none())
         };
-        if self.is_settled && is_starting(&self.members[name]) {
+        if self.unsettled_changes == 0 && is_starting(&self.members[name]) {
             self.poll(name, partition, 1, &[])?;
             self.report_commits();
         }
@@ -166,12 +167,16 @@ impl<C: HookContext> ScriptGroup<C> {
             "store" | "store-list" | "pause" | "resume" | "split" | "position" | "assignment" | "fail" => {
                 false
             }
-            "subscribe" | "unsubscribe" => {
+            // A joining member may or may not get an assignment for its earlier subscription, which could be taken for the final one.
+            "subscribe" => self.has_company(name) || !is_waiting_for_poll,
+            "unsubscribe" => {
                 self.has_company(name) || !is_waiting_for_poll && !self.members[name].state().owned.is_empty()
             }
             "commit" => !is_waiting_for_poll,
-            // librdkafka aborts the process if it closes with a postponed subscription.
-            "close" => !is_waiting_for_poll || !self.members[name].topics.is_empty(),
+            // librdkafka postpones a second change of the subscription. A close then aborts the process, or loses the last commit.
+            "close" => {
+                !is_waiting_for_poll || self.unsettled_changes > 1 || !self.members[name].topics.is_empty()
+            }
             _ => true,
         }
     }
@@ -185,11 +190,11 @@ impl<C: HookContext> ScriptGroup<C> {
             member.wait_for_commits();
         }
         member.subscribe(topics);
-        self.is_settled = false;
+        self.unsettled_changes += 1;
     }
 
     fn settle(&mut self) -> Result<(), Stuck> {
-        if std::mem::replace(&mut self.is_settled, true) {
+        if std::mem::take(&mut self.unsettled_changes) == 0 {
             return Ok(());
         }
         // librdkafka pauses all partitions during a rebalance, and then reports their ends again.

@@ -34,7 +34,7 @@ impl ProducerContext for DeliveryRecorder {
             Err((error, _)) => match error.rdkafka_error_code() {
                 // A loaded machine can make a timeout late, but never early.
                 Some(RDKafkaErrorCode::MessageTimedOut) if sent_at.elapsed() < self.message_timeout => {
-                    "timed out early".to_owned()
+                    format!("timed out after only {:?}", sent_at.elapsed())
                 }
                 Some(RDKafkaErrorCode::PurgeQueue | RDKafkaErrorCode::PurgeInflight) => "purged".to_owned(),
                 _ => show_error(error),
