@@ -1,7 +1,7 @@
 //! The deliberate differences from librdkafka. Each one is listed under "What differs" in docs/from-rdkafka.md.
 //!
 //! A rule accepts only the values that the book describes. In particular, no rule explains a difference in the delivered records,
-//! and the package may only commit a higher offset where librdkafka is unable to commit.
+//! and the package may only commit a higher offset if the program has named it, or if librdkafka is unable to commit.
 
 use crate::transcript::ObservedStep;
 
@@ -108,7 +108,9 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         changes_state: true,
         explains: |mismatch| {
             let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
-            (ours < theirs || mismatch.ours.is_empty()) && mismatch.follows_rewind(partition)
+            // Without a stored offset, the last auto-commit does not overwrite the commit of a hook.
+            let is_from_hook = mismatch.follows(&format!("commit sync *={}", mismatch.ours));
+            (ours < theirs || mismatch.ours.is_empty() || is_from_hook) && mismatch.follows_rewind(partition)
         },
     },
 ];

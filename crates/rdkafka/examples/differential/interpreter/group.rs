@@ -206,6 +206,10 @@ impl<C: HookContext> ScriptGroup<C> {
             self.has_complete_assignment() && self.agrees_with(&self.host.group())
         });
         for member in self.members.values_mut() {
+            // The change may have caused no rebalance for this member.
+            if member.reports_eof {
+                member.hold_for_new_ends();
+            }
             member.release_held();
             member.hooks().report_rebalances();
         }

@@ -85,7 +85,14 @@ impl<C: ConsumerContext> Hooks<C> {
             ["committed"] => {
                 return show_list(consumer.committed_offsets(parse_list(&PARTITIONS), STUCK_TIMEOUT));
             }
-            ["commit", mode] => consumer.commit_consumer_state(parse_mode(mode)),
+            ["commit", mode] => {
+                let result = consumer.commit_consumer_state(parse_mode(mode));
+                // librdkafka reads the stored offsets later, on its own thread. This call waits for that thread.
+                if self.host.needs_workarounds {
+                    _ = consumer.assignment();
+                }
+                result
+            }
             ["commit", mode, ref offsets @ ..] => consumer.commit(&parse_list(offsets), parse_mode(mode)),
             ["store-list", ref offsets @ ..] => consumer.store_offsets(&parse_list(offsets)),
             ["store", partition, offset] => {

@@ -166,6 +166,13 @@ impl<C: HookContext> ScriptMember<C> {
         }
     }
 
+    /// Makes the client report the ends of all partitions again when they are released.
+    pub(super) fn hold_for_new_ends(&mut self) {
+        let readable = self.readable();
+        self.consumer.pause(&parse_list(&readable)).expect("a pause succeeds");
+        self.held.extend(readable);
+    }
+
     pub(super) fn release_held(&mut self) {
         for name in std::mem::take(&mut self.held) {
             if !self.state().paused.contains(&name) {
