@@ -124,6 +124,12 @@ impl<C: HookContext> ScriptMember<C> {
     }
 
     pub(super) fn change_assignment(&self, call: &str, partitions: &[&str]) {
+        // librdkafka applies a lookup that is in flight to the partition's next assignment. No call shows when the lookup has ended.
+        if self.hooks().host.needs_workarounds
+            && self.state().assigned.values().any(|progress| progress.next_offset.is_none())
+        {
+            std::thread::sleep(Duration::from_millis(1500));
+        }
         let list = parse_list(partitions);
         let result = match call {
             "assign" => self.consumer.assign(&list),
