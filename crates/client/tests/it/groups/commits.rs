@@ -134,13 +134,15 @@ async fn consumer_85_close_commits_and_leaves_with_a_busy_reader() -> TestResult
 
 /// The work on the second poll has failed, so auto-commit must not cover it.
 #[tokio::test(flavor = "multi_thread")]
-async fn consumer_02_empty_subscription_gives_the_last_poll_back() -> TestResult {
-    let (broker, _dir) = broker(1).await?;
-    produce(&broker, 1, 0..20).await?;
-    let (mut consumer, _) = in_second_poll(member(&broker)).await?;
-    consumer.subscribe::<&str>([])?;
-    consumer.subscribe(["t"])?;
-    assert_eq!(poll_records(&mut consumer).await?[0].offset, 5);
+async fn consumer_02_subscription_that_returns_gives_the_last_poll_back() -> TestResult {
+    for between in [None, Some("other")] {
+        let (broker, _dir) = broker(1).await?;
+        produce(&broker, 1, 0..20).await?;
+        let (mut consumer, _) = in_second_poll(member(&broker)).await?;
+        consumer.subscribe(between)?;
+        consumer.subscribe(["t"])?;
+        assert_eq!(poll_records(&mut consumer).await?[0].offset, 5, "{between:?}");
+    }
     Ok(())
 }
 

@@ -228,6 +228,8 @@ impl GroupChannel {
             selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
         });
         if has_returned {
+            // As after an empty subscription, the next poll must not declare the records of the last one as handled.
+            self.buffer.take_back_last_poll();
             self.lock().subscription.must_leave = true;
         }
     }
