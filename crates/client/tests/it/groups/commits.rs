@@ -166,3 +166,24 @@ async fn consumer_82_call_that_does_not_fit_the_mode_is_refused() -> TestResult 
     assert_eq!(control.store(&record).map_err(|error| error.kind()), Err(ErrorKind::Refused));
     Ok(())
 }
+
+#[cfg(feature = "processor")]
+#[tokio::test(flavor = "multi_thread")]
+async fn consumer_82_processor_starts_at_the_first_unhandled_record() -> TestResult {
+    for (marks_by_poll, first_unhandled) in [("true", 5), ("false", 0)] {
+        let (broker, _dir) = broker(1).await?;
+        produce(&broker, 1, 0..20).await?;
+        let (consumer, _) =
+            in_second_poll(member(&broker).set("enable.auto.offset.store", marks_by_poll)).await?;
+        let (first_offset, has_started) = (std::sync::OnceLock::new(), tokio::sync::Notify::new());
+        let handler = |record: milena::ConsumerRecord| {
+            first_offset.get_or_init(|| record.offset);
+            has_started.notify_one();
+            std::future::ready(Ok(()))
+        };
+        let processor = consumer.process(milena::processor::Order::ByPartition);
+        tokio::time::timeout(LIMIT, processor.run_until(has_started.notified(), handler)).await??;
+        assert_eq!(first_offset.get(), Some(&first_unhandled));
+    }
+    Ok(())
+}

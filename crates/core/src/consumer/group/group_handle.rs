@@ -486,7 +486,16 @@ impl GroupHandle {
 
     /// Sets how records become handled. The type that takes the consumer over calls this once, before its first poll.
     pub fn convert(&self, handling: Handling) {
-        self.consumer.buffer.convert(handling);
+        let buffer = &self.consumer.buffer;
+        // The first offset that a processor stores would also cover the records that were polled before but not handled, so it gets those
+        // again. A session rewinds before each poll anyway.
+        if handling == Handling::Processor {
+            for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
+                buffer.rewind(&partition, true);
+                self.driver().notify();
+            }
+        }
+        buffer.convert(handling);
     }
 
     /// Checks whether the application may [store](Self::store_record) records itself.
