@@ -4,15 +4,13 @@ use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
 use num_bigint::BigInt;
-use serde_json::Value;
 use uuid::Uuid;
 
 use super::binary::{Input, write_bytes, write_long};
-use super::nodes::Kind;
 
 /// The conversion of a decimal needs quadratic time.
 const DECIMAL_BYTES_MAX: usize = 512;
-const SCALE_MAX: usize = 1_000;
+pub(super) const SCALE_MAX: usize = 1_000;
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const DAY_NANOS: i64 = 86_400_000_000_000;
 
@@ -37,31 +35,6 @@ pub(super) enum Logical {
 }
 
 impl Logical {
-    /// Returns the logical type of a schema. By the specification, an unknown or invalid one is ignored.
-    pub(super) fn of(schema: &Value, kind: &Kind) -> Option<Self> {
-        let name = schema["logicalType"].as_str()?;
-        let timestamp = |unit_nanos| Self::Timestamp { unit_nanos, is_local: name.starts_with("local-") };
-        Some(match (name, kind) {
-            ("date", Kind::Int) => Self::Date,
-            ("time-millis", Kind::Int) => Self::Time { unit_nanos: 1_000_000 },
-            ("time-micros", Kind::Long) => Self::Time { unit_nanos: 1_000 },
-            ("timestamp-millis" | "local-timestamp-millis", Kind::Long) => timestamp(1_000_000),
-            ("timestamp-micros" | "local-timestamp-micros", Kind::Long) => timestamp(1_000),
-            ("timestamp-nanos" | "local-timestamp-nanos", Kind::Long) => timestamp(1),
-            ("decimal", Kind::Bytes | Kind::Fixed(_)) => {
-                let number = |value: &Value| usize::try_from(value.as_u64()?).ok();
-                let (precision, scale) =
-                    (number(&schema["precision"])?, schema.get("scale").map_or(Some(0), number)?);
-                (precision > 0 && scale <= precision.min(SCALE_MAX))
-                    .then_some(Self::Decimal { precision, scale })?
-            }
-            ("big-decimal", Kind::Bytes) => Self::BigDecimal,
-            ("uuid", Kind::Fixed(16)) => Self::Uuid,
-            ("duration", Kind::Fixed(12)) => Self::Duration,
-            _ => return None,
-        })
-    }
-
     pub(super) fn has_meaning_of(self, other: Self) -> bool {
         match (self, other) {
             (Self::Decimal { scale, .. }, Self::Decimal { scale: other, .. }) => scale == other,

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 
 use serde_json::Value;
 
-use super::logical::Logical;
+use super::logical::{Logical, SCALE_MAX};
 use super::nodes::{Field, Kind, Node, NodeId, Nodes};
 use crate::codec::{check_name, parse_schema_json};
 use crate::error::{Error, Result};
@@ -62,7 +62,7 @@ impl Parser {
                 None => return self.refer_to(name, namespace),
             },
         };
-        Ok(self.add(name, Logical::of(schema, &kind), kind))
+        Ok(self.add(name, logical_type_of(schema, &kind), kind))
     }
 
     fn add(&mut self, name: &str, logical: Option<Logical>, kind: Kind) -> NodeId {
@@ -118,7 +118,7 @@ impl Parser {
         self.check_extra_names()?;
         let node = &mut self.nodes[id.0];
         node.aliases = aliases.iter().map(|alias| qualify(alias, namespace)).collect::<Result<_>>()?;
-        (node.logical, node.kind) = (Logical::of(schema, &kind), kind);
+        (node.logical, node.kind) = (logical_type_of(schema, &kind), kind);
         Ok(id)
     }
 
@@ -235,4 +235,29 @@ pub(super) fn check_names(nodes: &Nodes) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the logical type of a schema. By the specification, an unknown or invalid one is ignored.
+fn logical_type_of(schema: &Value, kind: &Kind) -> Option<Logical> {
+    let name = schema["logicalType"].as_str()?;
+    let timestamp = |unit_nanos| Logical::Timestamp { unit_nanos, is_local: name.starts_with("local-") };
+    Some(match (name, kind) {
+        ("date", Kind::Int) => Logical::Date,
+        ("time-millis", Kind::Int) => Logical::Time { unit_nanos: 1_000_000 },
+        ("time-micros", Kind::Long) => Logical::Time { unit_nanos: 1_000 },
+        ("timestamp-millis" | "local-timestamp-millis", Kind::Long) => timestamp(1_000_000),
+        ("timestamp-micros" | "local-timestamp-micros", Kind::Long) => timestamp(1_000),
+        ("timestamp-nanos" | "local-timestamp-nanos", Kind::Long) => timestamp(1),
+        ("decimal", Kind::Bytes | Kind::Fixed(_)) => {
+            let number = |value: &Value| usize::try_from(value.as_u64()?).ok();
+            let (precision, scale) =
+                (number(&schema["precision"])?, schema.get("scale").map_or(Some(0), number)?);
+            (precision > 0 && scale <= precision.min(SCALE_MAX))
+                .then_some(Logical::Decimal { precision, scale })?
+        }
+        ("big-decimal", Kind::Bytes) => Logical::BigDecimal,
+        ("uuid", Kind::Fixed(16)) => Logical::Uuid,
+        ("duration", Kind::Fixed(12)) => Logical::Duration,
+        _ => return None,
+    })
 }
