@@ -28,6 +28,7 @@ const OUT_OF_REACH: &[&str] = &[
     // The command does not use these parts.
     "client/src/processor/",
     "client/src/producer/transact_session.rs",
+    "was aborted together with its transaction",
     "`into_partitions` never calls",
     "a pattern for the broker needs",
     "no transaction is prepared",
