@@ -261,7 +261,9 @@ fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(St
             }
             let in_import = |error: Error| error.context(format_args!("import `{name}`"));
             if !Path::new(&name).components().all(|part| matches!(part, std::path::Component::Normal(_))) {
-                return Err(in_import(Error::invalid_schema("the path must be relative, and must not lead to a parent folder")));
+                return Err(in_import(Error::invalid_schema(
+                    "the path must be relative, and must not lead to a parent folder",
+                )));
             }
             let Some(file) = folders.iter().map(|folder| folder.join(&name)).find(|file| file.exists())
             else {

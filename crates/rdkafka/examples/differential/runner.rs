@@ -104,7 +104,7 @@ async fn serve(
             HostCall::DescribeGroup => reply = serde_json::to_string(&cluster.describe_group().await?)?,
             HostCall::ReadLogs => reply = serde_json::to_string(&cluster.read_logs().await?)?,
             HostCall::FailRequests { client, api, error, times } => {
-                cluster.fail_requests(client, api, &error, times)?
+                cluster.fail_requests(client, api, &error, times)?;
             }
             HostCall::FailFetches { client, error, times } => cluster.fail_fetches(client, &error, times)?,
             HostCall::Heal { client, api } => cluster.heal(client, api),

@@ -183,7 +183,7 @@ impl<'a> Serializer for ValueWriter<'a> {
         match self.select(Type::String, "str")? {
             // The text "1.50" is not the bytes of that decimal.
             Kind::String | Kind::Bytes if self.node.logical.is_none() => {
-                write_bytes(text.as_bytes(), self.out)
+                write_bytes(text.as_bytes(), self.out);
             }
             _ => return Err(self.mismatch("str")),
         }

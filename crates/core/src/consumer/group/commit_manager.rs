@@ -273,7 +273,7 @@ impl CommitManager {
                 call.offsets.iter().filter(|(of, _)| error_of(of).is_none())
             {
                 turn.state.buffer.with_offsets(partition, |offsets| {
-                    offsets.commit_confirmed(offset.position(), *topic_id, call.last_id)
+                    offsets.commit_confirmed(offset.position(), *topic_id, call.last_id);
                 });
             }
             let error = call.offsets.keys().find_map(error_of);

@@ -91,7 +91,7 @@ impl<C: HookContext> ScriptGroup<C> {
             ["read-to-eof"] if self.members[name].reports_eof => self.members[name].drain(&[], &self.ends)?,
             ["read-to-eof"] => {}
             ["poll", partition, count, ref handling @ ..] => {
-                self.poll(name, partition, parse_number(count), handling)?
+                self.poll(name, partition, parse_number(count), handling)?;
             }
             ["commit", ..] => {
                 self.member(name).find_coordinator();
@@ -104,7 +104,7 @@ impl<C: HookContext> ScriptGroup<C> {
                 self.host.heal(name, "OffsetCommit");
             }
             ["failing-fetch", partition, error, times] => {
-                self.fail_fetches(name, partition, error, parse_number(times))?
+                self.fail_fetches(name, partition, error, parse_number(times))?;
             }
             ["fail", api, error] => self.host.fail_requests(name, api, error, Some(1)),
             ["expire"] if self.members[name].state().owned.is_empty() => {}

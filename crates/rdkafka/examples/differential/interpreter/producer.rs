@@ -72,7 +72,7 @@ impl ScriptProducer {
             ["send", target, size] => self.send(target, parse_number(size)),
             ["sleep", millis] => std::thread::sleep(Duration::from_millis(parse_number(millis))),
             ["fail", api, error, times] => {
-                self.host.fail_requests("p", api, error, Some(parse_number(times)))
+                self.host.fail_requests("p", api, error, Some(parse_number(times)));
             }
             ["reject", error, target] => {
                 self.host.fail_requests("p", "Produce", error, None);
@@ -85,7 +85,7 @@ impl ScriptProducer {
                 self.is_in_outage = true;
             }
             ["time-out"] if self.producer.context().message_timeout < STUCK_TIMEOUT => {
-                self.report_results()?
+                self.report_results()?;
             }
             ["purge"] if self.is_in_outage => {
                 self.producer.purge(PurgeConfig::default().queue().inflight());
@@ -93,14 +93,14 @@ impl ScriptProducer {
             }
             ["time-out" | "purge"] => {}
             ["init"] => {
-                self.host.observe("p init", show_result(self.producer.init_transactions(STUCK_TIMEOUT)))
+                self.host.observe("p init", show_result(self.producer.init_transactions(STUCK_TIMEOUT)));
             }
             ["begin"] => self.host.observe("p begin", show_result(self.producer.begin_transaction())),
             ["commit"] => {
-                self.host.observe("p commit", show_result(self.producer.commit_transaction(STUCK_TIMEOUT)))
+                self.host.observe("p commit", show_result(self.producer.commit_transaction(STUCK_TIMEOUT)));
             }
             ["abort"] => {
-                self.host.observe("p abort", show_result(self.producer.abort_transaction(STUCK_TIMEOUT)))
+                self.host.observe("p abort", show_result(self.producer.abort_transaction(STUCK_TIMEOUT)));
             }
             ["logs"] => {
                 for (partition, values) in
