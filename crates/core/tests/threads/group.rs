@@ -322,8 +322,10 @@ fn consumer_02_poll_returns_nothing_of_an_unsubscribed_topic() {
                     let polled = cancel(poll_fn(|cx| handle.consumer().poll_next(cx)));
                     assert!(polled.flatten().is_none(), "a poll has returned records of `t`");
                 }
-                handle.select(names(&["t"]));
+                // Records that are not declared as handled would be redelivered when their topic returns.
                 application.handle_records(&fetched);
+                handle.release_records();
+                handle.select(names(&["t"]));
             }
         });
         model.play(3);
