@@ -168,9 +168,10 @@ impl Session {
                 continue;
             }
             for record in records {
-                let result = match deliveries.try_next() {
-                    Some(result) => Some(result),
-                    None => deliveries.next().await,
+                let (result, from) = match deliveries.try_next() {
+                    // It has arrived at an unknown time during the wait for an earlier record, whose deadline can be the later one.
+                    Some(result) => (Some(result), self.ledger.sim.now()),
+                    None => (deliveries.next().await, from),
                 };
                 result.iter().for_each(|result| self.note_delivery(record, result, from));
             }
