@@ -185,11 +185,11 @@ impl BufferedPartition {
     }
 
     /// Continues at a position that the driver has found, after the current batches were read.
-    pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid) {
+    pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid, ids: &mut FetchId) {
         self.end_lease();
         self.unread.current = None;
         self.offsets.topic_found(topic_id, Some(position));
-        self.offsets.reset(position);
+        self.offsets.reset(position, ids);
     }
 
     /// Takes back the records that a stream has not returned.

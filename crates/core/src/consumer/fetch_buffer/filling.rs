@@ -81,12 +81,14 @@ impl FetchBuffer {
         topic_id: Uuid,
     ) {
         self.with(|state| {
-            let Some(buffered) = state.current(id, partition) else { return };
+            let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id) else {
+                return;
+            };
             if buffered.has_unread() {
                 let empty = FetchedBatches::empty(partition.clone(), topic_id, position);
                 buffered.unread.queue.push_back(Received::Batches(NodeId::MIN, empty));
             } else {
-                buffered.move_to(position, topic_id);
+                buffered.move_to(position, topic_id, &mut state.last_id);
                 // The session may have to commit this start.
                 if state.options.handling == Handling::Transaction {
                     state.wakers.extend(state.reader.waker.take());

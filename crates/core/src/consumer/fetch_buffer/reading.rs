@@ -213,8 +213,10 @@ impl BufferState {
             self.drop_queue(&partition);
             self.wakes_driver = true;
         }
-        let Some(buffered) = self.current(id, &partition) else { return };
-        buffered.move_to(fetched.start(), fetched.topic_id);
+        let Some(buffered) = self.partitions.get_mut(&partition).filter(|known| known.id == id) else {
+            return;
+        };
+        buffered.move_to(fetched.start(), fetched.topic_id, &mut self.last_id);
         buffered.unread.current = Some(fetched);
         buffered.unread.is_verifying = false;
         if let Some(error) = damage {

@@ -96,6 +96,8 @@ struct OffsetsOrigin {
     assignment: FetchId,
     /// The last seek or rewind, or else the assignment.
     seek: FetchId,
+    /// The last reset that has led back, with the lowest offset to which any has. Earlier records from there on may be gone from the log.
+    truncation: Option<(FetchId, i64)>,
     /// [`Uuid::ZERO`] if the topic is not known.
     topic_id: Uuid,
     /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was created again.
@@ -106,7 +108,7 @@ struct OffsetsOrigin {
 impl PartitionOffsets {
     /// The partition is assigned. Nothing remains of an earlier assignment, because another member may have committed since.
     pub(super) fn assigned(handling: Handling, id: FetchId, start: StartAt, topic_id: Uuid) -> Self {
-        let origin = OffsetsOrigin { assignment: id, seek: id, topic_id, delivered_topic_id: None };
+        let origin = OffsetsOrigin { assignment: id, seek: id, topic_id, ..OffsetsOrigin::default() };
         let mut offsets = Self { handling, origin, ..Self::default() };
         if start != StartAt::Committed {
             offsets.sought(id, start, topic_id);
@@ -163,8 +165,16 @@ impl PartitionOffsets {
             (self.handled, self.is_skipping) = (Some(position), false);
             return metadata.clone_into(&mut self.metadata);
         }
-        // After a seek back, the program wants the later records again, although it may have handled them. And after a truncation, an
-        // offset beyond the position stands for another record.
+        // Suppose that record 9 is in work while the log is truncated to 5, and that the consumer then delivers new records 5 to 11. The old
+        // record says nothing about those, so storing it must not commit 10.
+        if let Some((truncation, log_end)) = self.origin.truncation
+            && origin.is_known()
+            && origin.id < truncation
+            && position.offset > log_end
+        {
+            return;
+        }
+        // After a seek back, the program wants the later records again, although it may have handled them.
         let is_before_seek = origin.is_known() && origin.id < self.origin.seek;
         let limit = if is_before_seek { self.restart } else { self.position };
         if limit.is_some_and(|limit| position.offset <= limit.offset) {
@@ -212,10 +222,15 @@ impl PartitionOffsets {
     }
 
     /// The driver has moved the position without passing records: it has found the start, applied auto.offset.reset, or seen a truncation.
-    pub(super) fn reset(&mut self, position: FetchPosition) {
+    /// If that leads back, later records get a new id from `ids`.
+    pub(super) fn reset(&mut self, position: FetchPosition, ids: &mut FetchId) {
         let before = offset_of(self.position.replace(position));
         if before == Some(position.offset) {
             return;
+        }
+        if before > Some(position.offset) {
+            let lowest = self.origin.truncation.map_or(position.offset, |(_, end)| end.min(position.offset));
+            self.origin.truncation = Some((ids.advance(), lowest));
         }
         // A seek whose target had to be looked up may also lead back.
         let may_be_back = before.map_or(self.is_skipping, |before| before > position.offset);
@@ -458,12 +473,13 @@ impl PartitionOffsets {
 
     /// Returns the origin of the records that are delivered now.
     pub(super) fn origin(&self) -> RecordOrigin {
-        RecordOrigin { topic_id: self.origin.topic_id, id: self.origin.seek }
+        let (truncation, _) = self.origin.truncation.unwrap_or_default();
+        RecordOrigin { topic_id: self.origin.topic_id, id: self.origin.seek.max(truncation) }
     }
 
     /// Whether a record is from this assignment.
     pub(super) fn owns(&self, origin: RecordOrigin) -> bool {
-        !origin.is_known() || (self.origin.assignment..=self.origin.seek).contains(&origin.id)
+        !origin.is_known() || (self.origin.assignment..=self.origin().id).contains(&origin.id)
     }
 
     pub(super) fn is_owned_since(&self, id: FetchId) -> bool {

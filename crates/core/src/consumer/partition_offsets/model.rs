@@ -94,6 +94,8 @@ struct World {
     topic_id: Uuid,
     group_offset: i64,
     held_records: Vec<Dated>,
+    /// Held records whose offsets now belong to other records.
+    truncated_records: Vec<Dated>,
     commits: Vec<Dated>,
 }
 
@@ -131,7 +133,10 @@ impl World {
                 }
             }
             (Event::Reset(offset), _) => {
-                self.offsets.reset(FetchPosition::new(offset));
+                self.offsets.reset(FetchPosition::new(offset), &mut self.last_id);
+                if Some(offset) < self.model.position {
+                    self.truncated_records.extend(self.held_records.iter().filter(|(end, ..)| *end > offset));
+                }
                 let model = &mut self.model;
                 model.seek_target = model.seek_target.min(Some(offset));
                 if model.abort_to == model.position && model.in_work == 0 || model.abort_to > Some(offset) {
@@ -178,7 +183,7 @@ impl World {
             PartitionOffsets::assigned(self.offsets.handling, self.assignment, start, self.topic_id);
         if self.offsets.position().is_none() {
             self.offsets.commit_fetched(Some(self.group_offset));
-            self.offsets.reset(FetchPosition::new(self.group_offset));
+            self.offsets.reset(FetchPosition::new(self.group_offset), &mut self.last_id);
         }
         let offset = start.offset().unwrap_or(self.group_offset);
         let is_held_back = start != StartAt::Committed && self.offsets.handling.stores_offsets();
@@ -215,7 +220,10 @@ impl World {
         let (end, topic_id, id) = take_first(&mut self.held_records)?;
         self.offsets.stored(FetchPosition::new(end), "", RecordOrigin { topic_id, id });
         let model = &mut self.model;
-        if topic_id == self.topic_id && id >= self.assignment {
+        // librdkafka stores whichever offset the program names.
+        let is_truncated =
+            self.truncated_records.contains(&(end, topic_id, id)) && !self.offsets.handling.is_librdkafka();
+        if topic_id == self.topic_id && id >= self.assignment && !is_truncated {
             (model.done, model.in_work) = (model.done | before(end), model.in_work & !before(end));
             if self.offsets.handling.is_librdkafka() {
                 model.named |= before(end);
@@ -367,7 +375,7 @@ fn rdkafka_62_model_of_the_rules_of_librdkafka() {
 #[test]
 fn transactions_80_commit_of_a_start_does_not_undo_a_reset() {
     let World { mut offsets, topic_id, last_id, .. } = World::new(Handling::Transaction);
-    offsets.reset(FetchPosition::new(0));
+    offsets.reset(FetchPosition::new(0), &mut last_id.clone());
     offsets.transaction_committed(FetchPosition::new(FIRST_COMMIT), topic_id, last_id);
     assert_eq!((offsets.uncommitted(), offset_of(offsets.unsaved_start(true))), (None, Some(0)));
 }
