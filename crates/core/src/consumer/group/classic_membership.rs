@@ -90,6 +90,8 @@ pub(super) struct ClassicMembership {
     heartbeats: Heartbeats,
     leader: Option<GroupLeader>,
     successor_check: SuccessorCheck,
+    /// JoinGroup requests without a member id that were in flight when the member left. See [`Self::leave`].
+    abandoned_joins: BTreeSet<RequestToken>,
 }
 
 /// The requests of a rebalance.
@@ -107,6 +109,7 @@ impl ClassicMembership {
             heartbeats: Heartbeats::new(config.classic_heartbeat_interval(), config.session_timeout),
             leader: None,
             successor_check: SuccessorCheck::Done,
+            abandoned_joins: BTreeSet::new(),
         }
     }
 
@@ -330,15 +333,38 @@ impl ClassicMembership {
         turn.state.group.is_joining = false;
     }
 
+    /// Ends the membership, and gives the member id back.
+    ///
+    /// The coordinator creates that id when it reads the first JoinGroup, and from then on each rebalance of the group waits up to
+    /// session.timeout.ms for it. So if that request is in flight, the member sends LeaveGroup when the response tells it the id.
     fn leave(&mut self, reason: &str, turn: &mut ConsumerTurn<'_>) {
-        self.cancel_requests(turn);
         let member = turn.state.group.member.clone();
+        if let ClassicPhase::Joining(request) = self.phase
+            && member.member_id.is_empty()
+            && member.instance_id.is_none()
+            && turn.client.asked_node(request).is_some()
+        {
+            self.abandoned_joins.insert(request);
+            self.phase = ClassicPhase::Stable;
+        }
+        self.cancel_requests(turn);
         // A static member keeps its id, so that it cannot fence a newer instance when it joins again.
         if self.lifecycle.leaves_permanently() && !member.member_id.is_empty() {
             turn.state.group.member.member_id.clear();
             self.lifecycle.send_leave(LeaveGroup { member, reason: reason.to_owned() }, turn);
         }
         self.lifecycle.end(turn);
+    }
+
+    fn handle_abandoned_join(&mut self, completion: &Completion, turn: &mut ConsumerTurn<'_>) {
+        if let Ok(JoinGroupResponse { member_id, .. }) =
+            turn.client.decode::<JoinGroupRequest>(completion, turn.now)
+            && !member_id.is_empty()
+        {
+            let member = GroupMetadata { member_id, ..turn.state.group.member.clone() };
+            let reason = "the consumer has left while it was joining".to_owned();
+            self.lifecycle.send_leave(LeaveGroup { member, reason }, turn);
+        }
     }
 }
 
@@ -546,6 +572,9 @@ impl RequestManager<ConsumerState> for ClassicMembership {
             }
             return;
         }
+        if self.abandoned_joins.remove(&completion.token) {
+            return self.handle_abandoned_join(&completion, turn);
+        }
         if self.lifecycle.leaving == Some(completion.token) {
             return self.lifecycle.handle_leave::<LeaveGroupRequest>(
                 completion,
@@ -586,7 +615,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         if self.lifecycle.close() {
             self.leave("the consumer is closed", turn);
         }
-        self.lifecycle.leaving.is_none()
+        self.lifecycle.leaving.is_none() && self.abandoned_joins.is_empty()
     }
 }
 

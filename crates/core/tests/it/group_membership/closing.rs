@@ -78,3 +78,24 @@ fn consumer_71_refused_leave_is_repeated() {
     assert_eq!(world.peer().count(ApiKey::LeaveGroup), 2);
     assert!(world.group().members.is_empty());
 }
+
+/// Each rebalance of the group would wait for an id that stays behind.
+#[test]
+fn consumer_72_member_that_leaves_at_any_moment_of_its_join_gives_its_id_back() {
+    for closes in [false, true] {
+        for moment in (0..600).step_by(20).map(ms) {
+            let mut world = World::new(1);
+            world.add(&[]);
+            (1..=3).for_each(|id| world.peer().broker(id).delay = ms(40));
+            world.run(moment);
+            if closes {
+                world.members[0].close(secs(5));
+            } else {
+                world.members[0].handle.select(None);
+            }
+            world.run(secs(1));
+            let group = world.group();
+            assert_eq!((group.pending.len(), group.members.len()), (0, 0), "{closes} {moment:?}");
+        }
+    }
+}

@@ -121,7 +121,7 @@ pub struct FakeGroup {
     pub loses_next_sync_of: Option<usize>,
     members_ever: u32,
     /// Members that got an id but have not joined with it yet.
-    pending: BTreeSet<String>,
+    pub pending: BTreeSet<String>,
     /// Members of a group with group.protocol=consumer.
     assigned_members: BTreeMap<String, AssignedMember>,
 }
@@ -489,6 +489,7 @@ impl FakeGroup {
         if refusal.is_none() {
             for member in &asked.members {
                 self.members.remove(&member.member_id);
+                self.pending.remove(&member.member_id);
             }
             if self.members.is_empty() {
                 self.phase = GroupPhase::Empty;
