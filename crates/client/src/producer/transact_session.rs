@@ -129,7 +129,7 @@ impl TransactSession {
     /// A seek in a partition of the current batch is part of its transaction: it takes effect with the commit, and an abort discards it.
     /// If you drop the batch after such a seek, [`next`](Self::next) reports that with [`ErrorKind::Aborted`].
     /// To skip a record that cannot be handled, drop its batch first, and then seek. That also skips the earlier records of its partition
-    /// in that batch.
+    /// in that batch. The following `next` commits the new position.
     ///
     /// Only the session commits offsets: a commit of the control fails with [`ErrorKind::Refused`], also in a rebalance listener.
     pub fn control(&self) -> GroupControl {

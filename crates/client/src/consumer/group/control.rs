@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::StartAt;
 use milena_core::consumer::group::{CommitMode, CommitScope, GroupHandle, GroupMetadata};
+use milena_core::consumer::{ConsumerHandle, StartAt};
 use milena_core::metadata::MetadataError;
 use milena_core::metrics::SensorId;
 use milena_core::requests::OffsetAndMetadata;
@@ -234,8 +234,7 @@ impl<C> GroupControl<C> {
     /// # Errors
     /// The partition does not belong to the consumer.
     pub fn pause(&self, partition: &TopicPartition) -> Result<()> {
-        self.clock.process.check()?;
-        owned(partition, self.handle.consumer().pause(partition))
+        self.change_partition(partition, |consumer| consumer.pause(partition))
     }
 
     /// Continues with a paused partition at its position.
@@ -243,8 +242,7 @@ impl<C> GroupControl<C> {
     /// # Errors
     /// The partition does not belong to the consumer.
     pub fn resume(&self, partition: &TopicPartition) -> Result<()> {
-        self.clock.process.check()?;
-        owned(partition, self.handle.consumer().resume(partition))
+        self.change_partition(partition, |consumer| consumer.resume(partition))
     }
 
     /// Continues reading a partition at `start`.
@@ -252,9 +250,22 @@ impl<C> GroupControl<C> {
     /// # Errors
     /// The partition does not belong to the consumer, or the start is a negative offset.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> Result<()> {
-        self.clock.process.check()?;
         check_start(partition, start, true)?;
-        owned(partition, self.handle.consumer().seek(partition, start))
+        self.change_partition(partition, |consumer| consumer.seek(partition, start))
+    }
+
+    /// Makes a change that returns whether the partition is assigned. It is refused if the assignment of a new subscription would undo it.
+    fn change_partition(
+        &self,
+        partition: &TopicPartition,
+        change: impl FnOnce(&ConsumerHandle) -> bool,
+    ) -> Result<()> {
+        self.clock.process.check()?;
+        if !self.handle.awaits_new_assignment() && change(self.handle.consumer()) {
+            Ok(())
+        } else {
+            Err(Error::misuse(partition, "the partition does not belong to this consumer"))
+        }
     }
 
     /// Returns the offset of the next record that `poll` will return. None until the start offset is known.
@@ -302,14 +313,6 @@ impl<C> GroupControl<C> {
             Some(reason) => Err(Error::of_metadata(&MetadataError::Fatal(Arc::clone(reason)), &view)),
             None => Ok(None),
         }
-    }
-}
-
-fn owned(partition: &TopicPartition, is_owned: bool) -> Result<()> {
-    if is_owned {
-        Ok(())
-    } else {
-        Err(Error::misuse(partition, "the partition does not belong to this consumer"))
     }
 }
 

@@ -226,3 +226,20 @@ async fn close_returns_when_the_driver_has_ended() -> TestResult {
     assert!(watch.view().closed);
     Ok(())
 }
+
+#[tokio::test]
+async fn consumer_02_seek_and_pause_are_refused_if_a_new_subscription_would_undo_them() -> TestResult {
+    let (broker, _dir, _) = with_records().await?;
+    let mut consumer = member(&broker).auto_commit(false).build()?;
+    let control = consumer.control();
+    consumer.subscribe(["t"])?;
+    polled(consumer.poll()).await?;
+    for between in [&[][..], &["other"]] {
+        consumer.subscribe(between.iter().copied())?;
+        consumer.subscribe(["t"])?;
+        assert!(control.seek(&first(), StartAt::End).is_err() && control.pause(&first()).is_err());
+        polled(consumer.poll()).await?;
+        control.seek(&first(), StartAt::End)?;
+    }
+    Ok(())
+}

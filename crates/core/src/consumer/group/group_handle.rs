@@ -131,6 +131,14 @@ impl GroupHandle {
         self.channel.lock().is_member
     }
 
+    /// Whether the application has left its topics and subscribed again, so that the partitions that it still has are those of the past.
+    /// Only the callback of their revocation may use them.
+    pub fn awaits_new_assignment(&self) -> bool {
+        let state = self.channel.lock();
+        let has_subscribed_again = state.subscription.must_leave && state.subscription.selection.is_some();
+        has_subscribed_again && state.polls.callback_began_at.is_none()
+    }
+
     /// Returns the member's identity. It changes before the callbacks of a rebalance run.
     pub fn group_metadata(&self) -> GroupMetadata {
         self.channel.lock().member.clone()
