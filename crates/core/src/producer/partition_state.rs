@@ -55,7 +55,7 @@ pub(crate) struct PartitionState {
     drained_records: u64,
     pub(crate) sequence: PartitionSequence,
     pub(crate) last_error: LastError,
-    /// Whether the last attempt has ended without an acknowledgement.
+    /// Whether an attempt has failed, or records have waited for an unavailable leader, since the last acknowledgement.
     pub(crate) is_failing: bool,
 }
 

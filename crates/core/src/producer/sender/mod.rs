@@ -392,10 +392,12 @@ impl Sender {
         work::count(self.active.len());
         for id in self.active.clone() {
             let Some(partition) = self.partitions.expected_mut(id) else { continue };
-            let leader = partition.leader;
-            let wait_reason = || wait_reason_of(leader, &client.metadata, &client.network, now);
+            let wait_reason = wait_reason_of(partition.leader, &client.metadata, &client.network, now);
+            let has_old_records =
+                partition.queue.oldest().is_some_and(|at| now - at >= self.settings.check_interval());
+            partition.is_failing |= has_old_records && wait_reason.is_some();
             let error = |queue: &PartitionQueue, cause: Option<Arc<str>>| {
-                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or_else(wait_reason))
+                timed_out(queue, timeout, client.metadata.other_cluster().or(cause).or(wait_reason.clone()))
             };
             next = next.min(expire_partition(partition, self.accumulator.pool(), error, timeout, now));
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));

@@ -447,10 +447,10 @@ fn accumulator_64_batches_do_not_grow_without_idempotence() {
 }
 
 /// Records arrive at random times during an outage that is longer than their timeout. The kind of the outage decides whether their batches
-/// are queued, in flight or waiting for a retry when they expire.
+/// are queued, in flight or waiting for a retry when they expire. In half of the runs, the leader first refuses connections for a while.
 #[test]
 fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
-    for seed in 0..24 {
+    for seed in 0..48 {
         let mut rng = SmallRng::seed_from_u64(seed);
         let mut config = config_with(&[
             ("request.timeout.ms", "1500"),
@@ -471,7 +471,14 @@ fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
         let (step, share) = (timeout / 400, rng.random_range(0.02..1.0));
         let value = "x".repeat([10, 4_000][rng.random_range(0..2)]);
         let mut pending = Vec::new();
+        if seed >= 24 {
+            test.harness.peer.broker(1).reach = Reach::Refuses;
+            test.harness.disconnect(1, "the broker has stopped");
+        }
         for number in 0..1_000 {
+            if number == 200 {
+                test.harness.peer.broker(1).reach = Reach::Accepts;
+            }
             if number < 550 && rng.random_bool(share) {
                 pending.push((test.harness.now, test.send_to(&topic, 0, &value)));
             }
