@@ -165,6 +165,8 @@ impl Producer {
         let clock = Arc::new(Clock::new());
         let max_frame = config.client.max_response_size;
         let (engine, shared) = ProducerEngine::new(config, clock.machine.random_seed(), clock.now());
+        let append_clock = Arc::clone(&clock);
+        shared.accumulator().set_clock(move || append_clock.now());
         let signal = Arc::clone(shared.signal());
         let driver =
             driver::spawn("milena-producer", engine, signal, Arc::clone(&clock), channels, max_frame)?;

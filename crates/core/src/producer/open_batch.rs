@@ -10,6 +10,7 @@
 //!
 //! A batch that was sent cannot be cut any more, because a broker may have written it. Its timeout counts from its last record.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +35,20 @@ pub(crate) struct AppendTimes {
 impl AppendTimes {
     pub(crate) fn at(now: Instant) -> Self {
         Self { first: now, last: now }
+    }
+}
+
+/// Dates the records of an open batch under the lock of its queue.
+///
+/// This is the only clock that the core reads itself, because no time that was read before the lock is right. Suppose that the Sender's
+/// turn begins at 1,000 ms, and that its thread then loses the CPU for 50 ms. A record from 1,040 ms would be dated 1,000 ms, and would
+/// expire 40 ms early. The default has no clock, which is right in virtual time.
+#[derive(Clone, Default)]
+pub(super) struct AppendClock(pub(super) Option<Arc<dyn Fn() -> Instant + Send + Sync>>);
+
+impl fmt::Debug for AppendClock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AppendClock")
     }
 }
 
@@ -81,20 +96,20 @@ impl OpenBatch {
         }
     }
 
-    /// Takes `now` as the time of the records that were appended since the last call.
+    /// Takes the current time as that of the records that were appended since the last call.
     ///
     /// An append to an open batch reads no clock, because that would cost about as much as the append itself. Instead, the Sender calls
     /// this regularly, and so does the code that closes or takes the batch. A record can thus seem a little younger than it is.
-    pub(super) fn note_appends(&mut self, now: Instant) {
+    pub(super) fn note_appends(&mut self, clock: &AppendClock, now: Instant) {
         if self.builder.record_count() > self.timed_records {
             self.timed_records = self.builder.record_count();
+            let now = clock.0.as_ref().map_or(now, |read| read());
             self.appended_at.last = self.appended_at.last.max(now);
         }
     }
 
     /// Puts a mark behind the current records, unless the previous mark is younger than `spacing`.
     pub(super) fn mark_age(&mut self, spacing: Duration, now: Instant) {
-        self.note_appends(now);
         let previous =
             self.marks.last().copied().unwrap_or(AgeMark { records: 0, at: self.appended_at.first });
         if self.timed_records > previous.records && now >= previous.at + spacing {

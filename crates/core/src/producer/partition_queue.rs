@@ -10,7 +10,7 @@ use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::BuiltInPartitioner;
 use super::buffer_pool::{BufferPool, QueueId};
-use super::open_batch::{Cut, OpenBatch};
+use super::open_batch::{AppendClock, Cut, OpenBatch};
 use super::size_limits::{BatchLimit, Room};
 use crate::record::Record;
 use crate::sync::{AtomicBool, AtomicU64, AtomicUsize, Mutex, MutexGuard, Ordering};
@@ -39,6 +39,7 @@ pub(crate) struct PartitionQueue {
     /// milena.batch.max.records.
     max_records: u32,
     pub(crate) id: QueueId,
+    pub(super) clock: AppendClock,
 }
 
 #[repr(align(128))]
@@ -140,6 +141,7 @@ impl PartitionQueue {
             max_batch,
             max_records,
             id,
+            clock: AppendClock::default(),
         }
     }
 
@@ -152,7 +154,7 @@ impl PartitionQueue {
     fn lock_at(&self, now: Instant) -> MutexGuard<'_, QueueState> {
         let mut state = self.state.lock();
         if let Some(open) = &mut state.open {
-            open.note_appends(now);
+            open.note_appends(&self.clock, now);
         }
         state
     }
@@ -173,7 +175,7 @@ impl PartitionQueue {
     /// Closes the open batch, so that it accepts no more records.
     pub(crate) fn close_open(&self, state: &mut QueueState, now: Instant) {
         if let Some(mut batch) = state.open.take() {
-            batch.note_appends(now);
+            batch.note_appends(&self.clock, now);
             state.full.push_back(batch);
             self.hints.full.store(true, Ordering::Relaxed);
         }
@@ -382,7 +384,7 @@ impl PartitionQueue {
     ///
     /// A batch that is older than that no longer grows beyond batch.size, because each cut of expired records copies the whole batch.
     pub(crate) fn mark_age(&self, precision: Duration, now: Instant) {
-        let mut guard = self.state.lock();
+        let mut guard = self.lock_at(now);
         let state = &mut *guard;
         let Some(batch) = &mut state.open else { return };
         batch.mark_age(precision / 2, now);
@@ -508,6 +510,16 @@ mod tests {
         let left = queues.iter().flat_map(|queue| std::iter::from_fn(|| queue.queue.take()));
         taken.into_iter().chain(left).for_each(free_batch);
         assert_eq!(pool.free(), pool.total());
+    }
+
+    #[test]
+    fn accumulator_65_record_from_after_the_start_of_a_turn_does_not_expire_early() {
+        let pool = Arc::new(BufferPool::new(TOTAL, TOTAL));
+        let mut queue = Queue::new(&pool, 0);
+        queue.queue.clock = AppendClock(Some(Arc::new(|| Instant::from_millis(50))));
+        assert!(queue.append(10) && queue.append(10));
+        let expires_at = queue.queue.take_expired(Duration::from_secs(1), &pool, Instant::ORIGIN).err();
+        assert_eq!(expires_at, Some(Instant::from_millis(1_050)));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! [`RecordAccumulator`]: queues records in batches, one queue per partition, until the Sender takes them.
 //!
-//! Kafka: `RecordAccumulator`. All methods can be called from any thread. None of them blocks or reads a clock.
+//! Kafka: `RecordAccumulator`. All methods can be called from any thread. None of them blocks.
 //! buffer.memory limits the queued records.
 //!
 //! Lock order: all queues, a partition's queue, then the incomplete batches, then the buffer pool. Release all locks before
@@ -16,7 +16,7 @@ use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::buffer_pool::{BufferPool, MemoryWait, QueueId, Reservation};
 use super::completion::{AllComplete, IncompleteBatches, Outcome};
-use super::open_batch::OpenBatch;
+use super::open_batch::{AppendClock, OpenBatch};
 use super::partition_queue::{Appended, PartitionQueue, QueueState};
 use super::partitioner::{BuiltInPartitioner, PartitionPolicy};
 use super::topic_queues::{AllQueues, TopicQueues};
@@ -207,6 +207,11 @@ impl RecordAccumulator {
         self.incomplete_batches() > 0 || self.incomplete.first_failure.lock().is_some()
     }
 
+    /// Sets the clock from which delivery.timeout.ms counts. It is read for each batch, not for each record. Call this before the first record.
+    pub fn set_clock(&self, now: impl Fn() -> Instant + Send + Sync + 'static) {
+        self.queues.lock().clock = AppendClock(Some(Arc::new(now)));
+    }
+
     /// Sets how the partitioners choose. Call this before the first record.
     pub(super) fn set_policy(&self, policy: PartitionPolicy) {
         self.queues.lock().policy = Some(Arc::new(policy));
@@ -348,7 +353,7 @@ impl RecordAccumulator {
             bug!("{queue:?} has accepted a record without an open batch");
             return Err(AppendError::Closed);
         };
-        batch.note_appends(now);
+        batch.note_appends(&queue.clock, now);
         let delivery = Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
         let switch = sticky && self.count_sticky(&mut state, appended);
         drop(state);

@@ -7,6 +7,7 @@ use foldhash::fast::FixedState;
 
 use super::BuiltInPartitioner;
 use super::buffer_pool::QueueId;
+use super::open_batch::AppendClock;
 use super::partition_queue::PartitionQueue;
 use super::partitioner::PartitionPolicy;
 use super::size_limits::SizeLimits;
@@ -21,6 +22,7 @@ pub(super) struct AllQueues {
     owner: usize,
     seed: u64,
     pub(super) policy: Option<Arc<PartitionPolicy>>,
+    pub(super) clock: AppendClock,
     batch_size: usize,
     limits: SizeLimits,
     max_records: u32,
@@ -54,6 +56,7 @@ impl AllQueues {
             limits: SizeLimits::new(config),
             max_records,
             policy: None,
+            clock: AppendClock::default(),
             topics: HashMap::default(),
             queues: Vec::new(),
             unused_ids: Vec::new(),
@@ -125,7 +128,7 @@ impl AllQueues {
                 self.queues.push(None);
                 QueueId(u32::try_from(self.queues.len() - 1).unwrap_or(u32::MAX))
             });
-            let queue = Arc::new(PartitionQueue::new(
+            let mut queue = PartitionQueue::new(
                 Arc::clone(&topic.name),
                 partition,
                 Arc::clone(&queues.partitioner),
@@ -133,7 +136,9 @@ impl AllQueues {
                 self.batch_size,
                 self.limits.queued_batch(&topic.name),
                 self.max_records,
-            ));
+            );
+            queue.clock = self.clock.clone();
+            let queue = Arc::new(queue);
             self.queues[id.index()] = Some(Arc::clone(&queue));
             queue
         });
