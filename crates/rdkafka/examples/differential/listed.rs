@@ -104,6 +104,45 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         },
     },
     ListedDifference {
+        name: "while a higher asynchronous commit has no result yet",
+        changes_state: true,
+        explains: |mismatch| {
+            let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
+            let [.., previous, _] = mismatch.our_steps else { return false };
+            let commits_stored_offsets = mismatch.line().ends_with("commit sync");
+            commits_stored_offsets
+                && ours < theirs
+                && previous.line.contains(&format!("commit async {partition}="))
+        },
+    },
+    ListedDifference {
+        name: "A member joins again only after its rebalance callback has returned",
+        changes_state: true,
+        explains: |mismatch| {
+            mismatch.is_call("commit sync in post-revoke")
+                && ["IllegalGeneration", "RebalanceInProgress"]
+                    .iter()
+                    .any(|error| mismatch.only_replaces(error, "ok"))
+        },
+    },
+    ListedDifference {
+        name: "A seek to the beginning or the tail discards it",
+        changes_state: false,
+        explains: |mismatch| {
+            // Without a stored offset, no request is sent that could meet the injected error.
+            let [_, "failing-commit", _] = mismatch.line().split(' ').collect::<Vec<_>>()[..] else {
+                return false;
+            };
+            let mut since_last_record =
+                mismatch.our_steps.iter().rev().take_while(|step| {
+                    !step.observations.keys().any(|subject| subject.contains(" records "))
+                });
+            mismatch.is_call("commit")
+                && mismatch.ours == "ok"
+                && since_last_record.any(|step| step.line.contains(" seek "))
+        },
+    },
+    ListedDifference {
         name: "A seek back also lowers the stored offset",
         changes_state: true,
         explains: |mismatch| {
