@@ -7,6 +7,8 @@
 //! - The wait for Milena's producer. Dropping the handler would not take its record out of the producer's buffer, so each retry would
 //!   add one more copy. The producer ends the wait itself, after `max.block.ms` or `delivery.timeout.ms`.
 //! - The time in which other handlers block the thread. If 100 handlers block it for 20 ms each, each `await` of each of them takes 2 s.
+//!   Every poll counts, because 1,000 polls of 100 µs are as bad as five of 20 ms. A thread that is always busy would then never time a
+//!   handler out, so this excuse ends when the processor has made so many turns that it cannot have overlooked the handler.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,8 +17,13 @@ use milena_core::time::Instant;
 
 use crate::dependency::WaitCause;
 
-/// A shorter poll is ordinary work. If that counted as blocking, a busy processor would never time a handler out.
-const BLOCKING_POLL: Duration = Duration::from_micros(250);
+/// A shorter poll is ordinary work, and no reason for a warning.
+const BLOCKING_POLL: Duration = Duration::from_micros(50);
+/// Each turn polls the handler that was woken first, so one turn for each slot reaches all of them. The rest is for a handler that waits
+/// for the others in another way, for example for their lock.
+const SILENT_TURNS_PER_SLOT: u64 = 10;
+/// An executor may run many turns before it looks at its timers and sockets: tokio runs 61.
+const SILENT_TURNS_MIN: u64 = 500;
 /// A warning is logged if handlers block the thread for half of this time.
 const WARNING_WINDOW: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
@@ -27,24 +34,36 @@ const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(super) struct BlockedTime {
     total: Duration,
+    turns: u64,
+    /// A handler that is not woken in this many turns does not wait for the thread.
+    silent_turns_max: u64,
     in_window: Duration,
     window_ends_at: Instant,
     next_warning_at: Instant,
 }
 
 impl BlockedTime {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(concurrency: usize) -> Self {
         Self {
             total: Duration::ZERO,
+            turns: 0,
+            silent_turns_max: (concurrency as u64)
+                .saturating_mul(SILENT_TURNS_PER_SLOT)
+                .max(SILENT_TURNS_MIN),
             in_window: Duration::ZERO,
             window_ends_at: Instant::ORIGIN,
             next_warning_at: Instant::ORIGIN,
         }
     }
 
+    pub(super) fn note_turn(&mut self) {
+        self.turns += 1;
+    }
+
     #[inline]
     pub(super) fn note_poll(&mut self, poll: &Range<Instant>) {
         let time = poll.end - poll.start;
+        self.total += time;
         if time < BLOCKING_POLL {
             return;
         }
@@ -52,7 +71,6 @@ impl BlockedTime {
             self.window_ends_at = poll.start + WARNING_WINDOW;
             self.in_window = Duration::ZERO;
         }
-        self.total += time;
         self.in_window += time;
         if self.in_window >= WARNING_WINDOW / 2 && poll.end >= self.next_warning_at {
             self.next_warning_at = poll.end + WARNING_INTERVAL;
@@ -73,6 +91,8 @@ pub(super) struct HandlerTimer {
     polled_at: Instant,
     /// The total of [`BlockedTime`] at `polled_at`.
     blocked_before: Duration,
+    /// The turn in which the current wait was first seen to be longer than the timeout.
+    silent_since_turn: Option<u64>,
     grace_ends_at: Option<Instant>,
 }
 
@@ -84,6 +104,7 @@ impl HandlerTimer {
             waits_for: WaitCause::OwnWork,
             polled_at: now,
             blocked_before: blocked.total,
+            silent_since_turn: None,
             grace_ends_at: None,
         }
     }
@@ -106,6 +127,17 @@ impl HandlerTimer {
         self.waits_for = waits_for;
         self.polled_at = poll.end;
         self.blocked_before = blocked.total;
+        self.silent_since_turn = None;
+    }
+
+    /// Makes the whole current wait count if the blocked thread can no longer explain it.
+    pub(super) fn check_silence(&mut self, timeout: Duration, blocked: &BlockedTime, now: Instant) {
+        if now >= self.polled_at + timeout {
+            let silent_turns = blocked.turns - *self.silent_since_turn.get_or_insert(blocked.turns);
+            if silent_turns >= blocked.silent_turns_max {
+                self.blocked_before = blocked.total;
+            }
+        }
     }
 
     /// Returns the start of the current wait, moved by the time for which other handlers have blocked the thread since.

@@ -172,7 +172,7 @@ impl Scheduler {
             },
             tasks: RunningTasks {
                 slots: Slots::new(),
-                blocked: BlockedTime::new(),
+                blocked: BlockedTime::new(concurrency),
                 first_timeout_at: Instant::FAR_FUTURE,
             },
             commits: CommitSchedule { is_in_flight: false, due_at },
@@ -466,6 +466,7 @@ impl Scheduler {
 impl Scheduler {
     /// Handles the time that has passed, and the effects of the last events.
     pub(super) fn advance(&mut self, now: Instant) {
+        self.tasks.blocked.note_turn();
         self.time_out_handlers(now);
         self.breaker.advance(now);
         while let Some(&Reverse((at, id, next))) = self.queues.delayed.peek()
@@ -500,9 +501,9 @@ impl Scheduler {
             return overdue;
         };
         for index in 0..slots.capacity() {
-            if let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(index)
-                && now >= timer.timeout_at(timeout, blocked)
-            {
+            let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(index) else { continue };
+            timer.check_silence(timeout, blocked, now);
+            if now >= timer.timeout_at(timeout, blocked) {
                 timer.grant_grace(timeout, blocked, now);
                 overdue.push(TaskId(index));
             }

@@ -8,10 +8,12 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use HandlerStep::{Block, Outage, Wait};
+use HandlerStep::{Block, BlockMicros, Outage, Wait};
 use WaitCause::{Dependency, OwnWork, Producer};
 
 const FOR_EVER: u64 = 1_000_000_000;
+/// The limit for each half of a turn, as in `Run`.
+const POLL_TIME_MAX: u64 = 5;
 const SEEDS: std::ops::Range<u64> = 0..12;
 
 /// A handler is a list of steps, and succeeds after the last one. All times in this file are milliseconds.
@@ -19,6 +21,7 @@ const SEEDS: std::ops::Range<u64> = 0..12;
 enum HandlerStep {
     Wait(WaitCause, u64),
     Block(u64),
+    BlockMicros(u64),
     Outage,
 }
 
@@ -35,10 +38,12 @@ struct Service<H> {
     scheduler: Scheduler,
     handler: H,
     now: u64,
+    /// The microseconds since `now`.
+    micros: u64,
     /// The keys of each partition, and how many of them are polled.
     logs: Vec<(Vec<u64>, i64)>,
-    /// The running handlers, by the time of their next poll and their task.
-    running: BTreeMap<(u64, usize), (Call, VecDeque<HandlerStep>)>,
+    /// The running handlers, by the time of their next poll and their task, with what they wait for.
+    running: BTreeMap<(u64, usize), (Call, VecDeque<HandlerStep>, WaitCause)>,
     calls: Vec<Call>,
     successes: Vec<Call>,
     stored: BTreeMap<usize, i64>,
@@ -67,6 +72,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
             scheduler: Scheduler::new(rules, 1),
             handler,
             now: 0,
+            micros: 0,
             logs,
             running,
             calls,
@@ -74,6 +80,10 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
             stored,
             has_opened: false,
         }
+    }
+
+    fn instant(&self) -> Instant {
+        at(self.now) + Duration::from_micros(self.micros)
     }
 
     fn produce(&mut self, partition: usize, keys: impl IntoIterator<Item = u64>) {
@@ -101,13 +111,19 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
 
     /// Returns whether another turn is needed at once.
     fn turn(&mut self) -> bool {
-        let woken = Vec::from_iter(self.running.extract_if(..(self.now + 1, 0), |_, _| true));
-        for ((_, task), (call, steps)) in woken {
+        let end_at = self.now + POLL_TIME_MAX;
+        while self.now < end_at
+            && let Some(woken) = self.running.first_entry().filter(|first| first.key().0 <= self.now)
+        {
+            let ((_, task), (call, steps, _)) = woken.remove_entry();
             self.poll(TaskId(task), call, steps);
         }
-        while let Some((id, task)) = self.scheduler.next_task(at(self.now)) {
+        let end_at = self.now + POLL_TIME_MAX;
+        while self.now < end_at
+            && let Some((id, task)) = self.scheduler.next_task(self.instant())
+        {
             let Task::Handle(record) = task else {
-                self.scheduler.complete_task(id, TaskOutcome::Written(Ok(())), at(self.now));
+                self.scheduler.complete_task(id, TaskOutcome::Written(Ok(())), self.instant());
                 continue;
             };
             let (partition, offset) = (record.partition as usize, record.offset);
@@ -121,7 +137,15 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
             let steps = (self.handler)(call);
             self.poll(id, call, steps.into());
         }
-        let now = at(self.now);
+        for task in self.scheduler.overdue_tasks(self.instant()) {
+            let key = *self.running.keys().find(|(_, other)| *other == task.0).unwrap();
+            let (call, mut steps, cause) = self.running.remove(&key).unwrap();
+            if key.0 > self.now {
+                steps.push_front(Wait(cause, key.0 - self.now));
+            }
+            self.poll(task, call, steps);
+        }
+        let now = self.instant();
         self.scheduler.advance(now);
         self.has_opened |= self.scheduler.counts().is_breaker_open;
         while let Some(action) = self.scheduler.next_action() {
@@ -137,6 +161,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
     }
 
     fn fetch(&mut self) -> bool {
+        let now = self.instant();
         let mut has_fetched = false;
         for (partition, (keys, polled)) in self.logs.iter_mut().enumerate() {
             let offsets = *polled..(*polled + 50).min(keys.len().try_into().unwrap());
@@ -146,7 +171,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                     offsets.clone().map(|offset| batch(offset, Some(&keys[offset as usize].to_be_bytes())));
                 let mut records = ConsumerRecords::for_test(offsets, Vec::from_iter(batches).concat());
                 records.partition = partition.try_into().unwrap();
-                self.scheduler.add_records(ReaderId(partition), records, at(self.now));
+                self.scheduler.add_records(ReaderId(partition), records, now);
                 has_fetched = true;
             }
         }
@@ -154,21 +179,25 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
     }
 
     fn poll(&mut self, task: TaskId, call: Call, mut steps: VecDeque<HandlerStep>) {
-        let began_at = at(self.now);
+        let began_at = self.instant();
         let result = loop {
             match steps.pop_front() {
                 Some(Block(time)) => self.now += time,
+                Some(BlockMicros(time)) => {
+                    self.now += (self.micros + time) / 1_000;
+                    self.micros = (self.micros + time) % 1_000;
+                }
                 Some(Wait(cause, time)) => {
-                    self.running.insert((self.now + time, task.0), (call, steps));
-                    return self.scheduler.note_poll(task, &(began_at..at(self.now)), cause);
+                    self.running.insert((self.now + time, task.0), (call, steps, cause));
+                    return self.scheduler.note_poll(task, &(began_at..self.instant()), cause);
                 }
                 Some(Outage) => break Err(HandlerError::unavailable("the database is down")),
                 None => break Ok(()),
             }
         };
         self.successes.extend(result.is_ok().then_some(call));
-        self.scheduler.note_poll(task, &(began_at..at(self.now)), OwnWork);
-        self.scheduler.complete_task(task, TaskOutcome::Handled(result), at(self.now));
+        self.scheduler.note_poll(task, &(began_at..self.instant()), OwnWork);
+        self.scheduler.complete_task(task, TaskOutcome::Handled(result), self.instant());
     }
 }
 
@@ -340,6 +369,31 @@ fn processor_13_blocked_thread_uses_no_attempt_of_others_and_is_logged() {
         let counts = service.scheduler.counts();
         assert_eq!((counts.successes, counts.retries, counts.dead_letters), (150, 4, 1), "{case:?}");
         assert!(log.iter().any(|line| line.contains("block the processor's thread")), "{log:?}");
+    }
+}
+
+#[test]
+fn processor_13_many_short_polls_use_no_attempt_of_others() {
+    for case in cases((1_000, 100), |rng| (rng.random_range(100..400), rng.random_range(20..400))) {
+        let (concurrency, micros) = case;
+        let handler = |_| [BlockMicros(micros), Wait(OwnWork, 1)].repeat(30);
+        let mut service = Service::new(defaults(concurrency, Some(100)), handler);
+        service.produce(0, 0..concurrency as u64);
+        service.run_until(60_000);
+        assert_eq!((service.calls.len(), service.successes.len()), (concurrency, concurrency), "{case:?}");
+    }
+}
+
+#[test]
+fn processor_13_hanging_handler_times_out_on_a_thread_that_is_always_busy() {
+    for time in cases(2, |rng| rng.random_range(3..50)) {
+        let handler =
+            |call: Call| vec![if call.partition == 0 { Wait(OwnWork, FOR_EVER) } else { Block(time) }];
+        let mut service = Service::new(defaults(10, Some(200)), handler);
+        service.produce(0, [0]);
+        service.produce(1, 0..10_000);
+        service.run_until(600 + 520 * (time + POLL_TIME_MAX));
+        assert!(service.scheduler.counts().retries > 0, "{time}");
     }
 }
 
