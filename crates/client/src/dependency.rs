@@ -9,7 +9,7 @@ use crate::error::BoxError;
 
 /// Awaits a call to something that a processor's handler depends on, such as a database.
 ///
-/// If the call returns an error, or is still waiting at the `handler_timeout`, the dependency is at fault and not the record. The
+/// If the call returns an error, or takes longer than the `handler_timeout`, the dependency is at fault and not the record. The
 /// processor then retries the record without using one of its attempts, so an outage never turns good records into dead letters.
 ///
 /// An error that the record has caused would be retried for ever. Return it as part of the call's `Ok` value instead:
@@ -38,7 +38,15 @@ pub async fn dependency<T, E: Into<BoxError>>(
     call: impl IntoFuture<Output = Result<T, E>>,
 ) -> Result<T, DependencyError> {
     let _mark = WaitMark::for_dependency();
-    call.await.map_err(|cause| DependencyError(cause.into()))
+    let result = call.await;
+    with_open_waits(|waits| {
+        // Calls that overlap count as one. Otherwise the answers of a healthy dependency would hide that another one hangs.
+        let is_last = Arc::strong_count(&waits.dependencies) == 2;
+        if is_last {
+            waits.call_end = Some(if result.is_ok() { CallEnd::Answer } else { CallEnd::Error });
+        }
+    });
+    result.map_err(|cause| DependencyError(cause.into()))
 }
 
 /// The error of a call within [`dependency`].
@@ -88,6 +96,19 @@ thread_local! {
     static CURRENT: RefCell<Option<OpenWaits>> = const { RefCell::new(None) };
 }
 
+/// Returns None outside a handler.
+fn with_open_waits<T>(access: impl FnOnce(&mut OpenWaits) -> T) -> Option<T> {
+    // A producer can be flushed by the destructor of another thread-local value, when this one is gone already.
+    CURRENT.try_with(|current| current.borrow_mut().as_mut().map(access)).ok()?
+}
+
+/// How a call within [`dependency`] has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CallEnd {
+    Answer,
+    Error,
+}
+
 /// Counts the [`WaitMark`]s of one handler: each of them holds a reference.
 ///
 /// A flag that is set during a poll would not be enough. A combinator such as `FuturesUnordered` polls only the futures that were
@@ -96,6 +117,8 @@ thread_local! {
 pub(crate) struct OpenWaits {
     dependencies: Arc<()>,
     producers: Arc<()>,
+    /// The last call that has ended in the current poll.
+    pub(crate) call_end: Option<CallEnd>,
 }
 
 /// While this value lives, the handler that has created it counts as waiting. Outside a handler, there is none.
@@ -106,18 +129,15 @@ pub(crate) struct WaitMark {
 
 impl WaitMark {
     fn for_dependency() -> Option<Self> {
-        Self::new(|waits| &waits.dependencies)
+        with_open_waits(|waits| Self::new(&waits.dependencies))
     }
 
     pub(crate) fn for_producer() -> Option<Self> {
-        Self::new(|waits| &waits.producers)
+        with_open_waits(|waits| Self::new(&waits.producers))
     }
 
-    fn new(counter: fn(&OpenWaits) -> &Arc<()>) -> Option<Self> {
-        // A producer can be flushed by the destructor of another thread-local value, when this one is gone already.
-        let reference =
-            CURRENT.try_with(|current| current.borrow().as_ref().map(counter).cloned()).ok()??;
-        Some(Self { _reference: reference })
+    fn new(counter: &Arc<()>) -> Self {
+        Self { _reference: Arc::clone(counter) }
     }
 }
 

@@ -119,9 +119,9 @@ impl Processor {
 
     /// Drops the future of a handler after this time, and counts that as a failed attempt. By default there is no limit.
     ///
-    /// Only the handler's own time can use an attempt. A handler that is waiting for a [`dependency`](crate::dependency()) or a schema
-    /// registry at its timeout is retried without using one. The clock stops while the handler waits for a [`Producer`], which has its
-    /// own timeouts, and while other handlers block the thread.
+    /// Only the handler's own time can use an attempt. Its waits for a [`dependency`](crate::dependency()) or a schema registry have a
+    /// second clock with the same limit, after which it is retried without using one. In a retry, each answer resets that clock. Both clocks
+    /// stop while the handler waits for a [`Producer`], which has its own timeouts, and while other handlers block the thread.
     ///
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {

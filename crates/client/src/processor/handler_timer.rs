@@ -1,8 +1,13 @@
 //! [`HandlerTimer`]: decides when a handler times out, and whether its record is to blame.
 //!
-//! With a `handler_timeout` of 5 s, a record uses an attempt only when its handler has spent 5 s on its own work. If the handler is
-//! waiting for a dependency when 5 s have passed in all, it is dropped too, but the dependency is to blame. Two kinds of time do not
-//! count at all:
+//! A handler has two clocks, and is dropped when one of them reaches the `handler_timeout`. One runs during its own work, and only that
+//! one uses an attempt. The other runs during its calls to dependencies.
+//!
+//! Suppose that the timeout is 1 s, and a record needs five calls of 300 ms. The first try is dropped after 1 s, because first tries can
+//! have all slots. If the retries were dropped too, the record would never finish, so in a retry each answer resets the dependency's clock.
+//! A bad record that loops over healthy calls looks the same at first. Only the number of its calls gives it away: see [`ANSWERS_MAX`].
+//!
+//! Two kinds of time do not count at all:
 //!
 //! - The wait for Milena's producer. Dropping the handler would not take its record out of the producer's buffer, so each retry would
 //!   add one more copy. The producer ends the wait itself, after `max.block.ms` or `delivery.timeout.ms`.
@@ -15,8 +20,11 @@ use std::time::Duration;
 
 use milena_core::time::Instant;
 
-use crate::dependency::WaitCause;
+use crate::dependency::{CallEnd, WaitCause};
 
+/// After this many answers, a handler is taken to be in a loop, and its further answered calls count as its own work. The number is high,
+/// because a slow database could turn a good record that needs more calls into a dead letter.
+const ANSWERS_MAX: u32 = 1_000;
 /// A shorter poll is ordinary work, and no reason for a warning.
 const BLOCKING_POLL: Duration = Duration::from_micros(50);
 /// Each turn polls the handler that was woken first, so one turn for each slot reaches all of them. The rest is for a handler that waits
@@ -87,6 +95,9 @@ impl BlockedTime {
 pub(super) struct HandlerTimer {
     own_time: Duration,
     dependency_time: Duration,
+    is_retry: bool,
+    /// The polls in which a dependency has answered.
+    answers: u32,
     waits_for: WaitCause,
     polled_at: Instant,
     /// The total of [`BlockedTime`] at `polled_at`.
@@ -97,10 +108,12 @@ pub(super) struct HandlerTimer {
 }
 
 impl HandlerTimer {
-    pub(super) fn start(now: Instant, blocked: &BlockedTime) -> Self {
+    pub(super) fn start(is_retry: bool, now: Instant, blocked: &BlockedTime) -> Self {
         Self {
             own_time: Duration::ZERO,
             dependency_time: Duration::ZERO,
+            is_retry,
+            answers: 0,
             waits_for: WaitCause::OwnWork,
             polled_at: now,
             blocked_before: blocked.total,
@@ -113,16 +126,28 @@ impl HandlerTimer {
     pub(super) fn note_poll(
         &mut self,
         poll: &Range<Instant>,
+        call_end: Option<CallEnd>,
         waits_for: WaitCause,
         blocked: &mut BlockedTime,
     ) {
-        let waited = poll.start - self.counts_from(blocked).min(poll.start);
+        let is_looping = self.answers >= ANSWERS_MAX;
+        // If a call begins or ends within a poll, either that call or the handler may have blocked the thread. So neither is charged.
+        let is_poll_charged = is_looping || (call_end.is_none() && waits_for == self.waits_for);
+        let counts_until = if is_poll_charged { poll.end } else { poll.start };
+        let time = counts_until - self.counts_from(blocked).min(poll.start);
         match self.waits_for {
-            WaitCause::OwnWork => self.own_time += waited,
-            WaitCause::Dependency => self.dependency_time += waited,
+            WaitCause::OwnWork => self.own_time += time,
+            WaitCause::Dependency => self.dependency_time += time,
             WaitCause::Producer => {}
         }
-        self.own_time += poll.end - poll.start;
+        if call_end == Some(CallEnd::Answer) {
+            if is_looping {
+                self.own_time += std::mem::take(&mut self.dependency_time);
+            } else if self.is_retry {
+                self.dependency_time = Duration::ZERO;
+            }
+            self.answers = self.answers.saturating_add(1);
+        }
         blocked.note_poll(poll);
         self.waits_for = waits_for;
         self.polled_at = poll.end;
@@ -146,9 +171,9 @@ impl HandlerTimer {
     }
 
     pub(super) fn timeout_at(&self, timeout: Duration, blocked: &BlockedTime) -> Instant {
-        let used = match self.waits_for {
+        let used = match self.running_clock(timeout) {
             WaitCause::OwnWork => self.own_time,
-            WaitCause::Dependency => self.own_time + self.dependency_time,
+            WaitCause::Dependency => self.dependency_time,
             WaitCause::Producer => return Instant::FAR_FUTURE,
         };
         let due_at = self.counts_from(blocked) + timeout.saturating_sub(used);
@@ -162,7 +187,14 @@ impl HandlerTimer {
         }
     }
 
-    pub(super) fn waits_for_dependency(&self) -> bool {
-        self.waits_for == WaitCause::Dependency
+    /// Returns the clock that decides the next timeout.
+    pub(super) fn running_clock(&self, timeout: Duration) -> WaitCause {
+        match self.waits_for {
+            // A loop may go from one call straight to the next, and never be seen at its own work.
+            WaitCause::Dependency if self.answers > ANSWERS_MAX && self.own_time >= timeout => {
+                WaitCause::OwnWork
+            }
+            cause => cause,
+        }
     }
 }

@@ -257,7 +257,8 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
     #[inline]
     fn note_poll(&mut self, task: TaskId, outcome: Option<TaskOutcome>, began_at: Instant) -> Instant {
         let now = self.control.clock.now();
-        self.scheduler.note_poll(task, &(began_at..now), self.tasks.wait_cause(task.0));
+        let call_end = self.tasks.take_call_end(task.0);
+        self.scheduler.note_poll(task, &(began_at..now), call_end, self.tasks.wait_cause(task.0));
         if let Some(outcome) = outcome {
             self.scheduler.complete_task(task, outcome, now);
         }

@@ -22,7 +22,7 @@ use super::ready_queue::{CallKind, JobId, ReaderId, ReadyQueue};
 use super::rules::{Backoff, Rules};
 use super::task_pool::Slots;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, HandledPosition};
-use crate::dependency::WaitCause;
+use crate::dependency::{CallEnd, WaitCause};
 use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
 
 /// The pauses between the writes of a dead letter.
@@ -336,21 +336,27 @@ impl Scheduler {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
             if let Some(timeout) = self.rules.handler_timeout {
-                running.timer = Some(HandlerTimer::start(now, &self.tasks.blocked));
+                running.timer = Some(HandlerTimer::start(call != CallKind::First, now, &self.tasks.blocked));
                 self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(now + timeout);
             }
         }
         Some((TaskId(self.tasks.slots.insert(running)), task))
     }
 
-    /// Notes when a task was polled, and what it waits for afterwards.
+    /// Notes when a task was polled, whether a call to a dependency has ended in that poll, and what it waits for afterwards.
     #[inline]
-    pub(super) fn note_poll(&mut self, task: TaskId, poll: &Range<Instant>, waits_for: WaitCause) {
+    pub(super) fn note_poll(
+        &mut self,
+        task: TaskId,
+        poll: &Range<Instant>,
+        call_end: Option<CallEnd>,
+        waits_for: WaitCause,
+    ) {
         let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
         if let Some(timeout) = self.rules.handler_timeout
             && let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(task.0)
         {
-            timer.note_poll(poll, waits_for, blocked);
+            timer.note_poll(poll, call_end, waits_for, blocked);
             *first_timeout_at = timer.timeout_at(timeout, blocked).min(*first_timeout_at);
         } else {
             blocked.note_poll(poll);
@@ -527,7 +533,7 @@ impl Scheduler {
             }
             self.actions.push_back(Action::Cancel(id));
             let text = format!("the handler has timed out after {timeout:?}");
-            let error = if timer.waits_for_dependency() {
+            let error = if timer.running_clock(timeout) == WaitCause::Dependency {
                 HandlerError::unavailable(text)
             } else {
                 HandlerError::retriable(text)

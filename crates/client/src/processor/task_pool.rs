@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-use crate::dependency::{OpenWaits, WaitCause};
+use crate::dependency::{CallEnd, OpenWaits, WaitCause};
 
 /// Values with small indexes. A new value gets the index that was freed last.
 #[derive(Debug)]
@@ -163,6 +163,11 @@ impl<F: Future> TaskPool<F> {
 
     pub(super) fn wait_cause(&self, index: usize) -> WaitCause {
         self.waits[index].as_ref().map_or(WaitCause::OwnWork, OpenWaits::cause)
+    }
+
+    /// Returns the end of a call to a dependency in the last poll. The caller must take it after each poll.
+    pub(super) fn take_call_end(&mut self, index: usize) -> Option<CallEnd> {
+        self.waits[index].as_mut()?.call_end.take()
     }
 
     pub(super) fn cancel(&mut self, index: usize) {

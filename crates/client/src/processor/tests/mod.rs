@@ -14,7 +14,7 @@ use super::ready_queue::ReaderId;
 use super::rules::{Backoff, Order, Rules, WaitingLimit};
 use super::scheduler::{Action, Scheduler, Task, TaskId, TaskOutcome};
 use crate::consumer::records::ConsumerRecords;
-use crate::dependency::WaitCause;
+use crate::dependency::{CallEnd, WaitCause};
 use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
 
 const PAUSE: Duration = Duration::from_secs(1);
@@ -435,7 +435,7 @@ fn processor_13_output_that_is_down_uses_no_attempt() {
 fn processor_13_timeout_counts_only_without_a_dependency_wait() {
     let retry = rules().retry.attempts(1);
     let mut play = Play::new(Rules { handler_timeout: Some(DRAIN), retry, ..with_dead_letters() }, "a");
-    play.scheduler.note_poll(play.tasks[&0].0, &(play.now..play.now), WaitCause::Dependency);
+    play.scheduler.note_poll(play.tasks[&0].0, &(play.now..play.now), None, WaitCause::Dependency);
     assert_eq!([play.wait(), play.wait()], [DRAIN, PAUSE]);
     assert!(!play.tasks[&0].1, "the handler runs again");
     play.wait();
@@ -460,4 +460,21 @@ fn processor_13_wait_for_a_dependency_lasts_as_long_as_its_call() {
     sender.send(()).unwrap();
     pool.poll(0);
     assert_eq!(pool.wait_cause(0), WaitCause::OwnWork);
+}
+
+#[test]
+fn processor_13_calls_that_overlap_end_together() {
+    use crate::dependency::dependency;
+    for (result, end) in [(Ok(()), CallEnd::Answer), (Err("down"), CallEnd::Error)] {
+        let mut pool = super::task_pool::TaskPool::new();
+        let outer = dependency(async {
+            dependency(async { Ok::<_, &str>(()) }).await.unwrap();
+            tokio::task::yield_now().await;
+            result
+        });
+        pool.start(0, outer);
+        assert_eq!(pool.take_call_end(0), None);
+        pool.poll(0);
+        assert_eq!(pool.take_call_end(0), Some(end));
+    }
 }

@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use HandlerStep::{Block, BlockMicros, Outage, Wait};
+use HandlerStep::{Answer, Block, BlockMicros, Outage, Wait};
 use WaitCause::{Dependency, OwnWork, Producer};
 
 const FOR_EVER: u64 = 1_000_000_000;
@@ -22,6 +22,8 @@ enum HandlerStep {
     Wait(WaitCause, u64),
     Block(u64),
     BlockMicros(u64),
+    /// A call to a dependency returns `Ok`.
+    Answer,
     Outage,
 }
 
@@ -180,6 +182,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
 
     fn poll(&mut self, task: TaskId, call: Call, mut steps: VecDeque<HandlerStep>) {
         let began_at = self.instant();
+        let mut call_end = None;
         let result = loop {
             match steps.pop_front() {
                 Some(Block(time)) => self.now += time,
@@ -189,14 +192,15 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 }
                 Some(Wait(cause, time)) => {
                     self.running.insert((self.now + time, task.0), (call, steps, cause));
-                    return self.scheduler.note_poll(task, &(began_at..self.instant()), cause);
+                    return self.scheduler.note_poll(task, &(began_at..self.instant()), call_end, cause);
                 }
+                Some(Answer) => call_end = Some(CallEnd::Answer),
                 Some(Outage) => break Err(HandlerError::unavailable("the database is down")),
                 None => break Ok(()),
             }
         };
         self.successes.extend(result.is_ok().then_some(call));
-        self.scheduler.note_poll(task, &(began_at..self.instant()), OwnWork);
+        self.scheduler.note_poll(task, &(began_at..self.instant()), call_end, OwnWork);
         self.scheduler.complete_task(task, TaskOutcome::Handled(result), self.instant());
     }
 }
@@ -353,6 +357,49 @@ fn processor_13_slow_dependency_does_not_use_up_the_time_for_the_own_work() {
     service.produce(0, [0]);
     service.run_until(10_000);
     assert_eq!((service.calls.len(), service.successes.len()), (1, 1));
+}
+
+/// The own work and each call that waits stay within the timeout, but not their sum. A call that blocks cannot be interrupted.
+#[test]
+fn processor_13_good_record_succeeds_if_each_of_its_calls_is_answered() {
+    let generate = |rng: &mut SmallRng| {
+        let calls = rng.random_range(1..20);
+        let mut steps = Vec::new();
+        for _ in 0..calls {
+            let time = rng.random_range(1..1_000);
+            let call = if rng.random() { Wait(Dependency, time) } else { Block(time * 3) };
+            steps.extend([call, Answer, Wait(OwnWork, 950 / calls)]);
+        }
+        steps
+    };
+    for steps in cases(vec![Wait(OwnWork, 900), Wait(Dependency, 200), Answer], generate) {
+        let rules = defaults(10, Some(1_000));
+        let mut service = Service::new(Rules { retry: rules.retry.attempts(1), ..rules }, |_| steps.clone());
+        service.produce(0, [0]);
+        service.run_until(200_000);
+        assert!(service.successes.len() == 1 && service.calls.len() <= 2, "{steps:?}");
+    }
+}
+
+#[test]
+fn processor_13_loop_over_healthy_calls_makes_a_dead_letter() {
+    for time in [2, 10, 999] {
+        for round in [&[Wait(Dependency, time), Answer][..], &[Block(time), Answer, Wait(OwnWork, 0)]] {
+            let mut service = Service::new(defaults(10, Some(1_000)), |_| round.repeat(3_000));
+            service.produce(0, [0]);
+            service.run_until(5_100 * time + 10_000);
+            assert_eq!(service.scheduler.counts().dead_letters, 1, "{round:?}");
+        }
+    }
+}
+
+#[test]
+fn processor_13_hang_after_very_many_calls_uses_no_attempt() {
+    let steps = [[Wait(Dependency, 1), Answer].repeat(1_500), vec![Wait(Dependency, FOR_EVER)]].concat();
+    let mut service = Service::new(defaults(10, Some(1_000)), |_| steps.clone());
+    service.produce(0, [0]);
+    service.run_until(30_000);
+    assert!(service.calls.len() > 6 && service.scheduler.counts().dead_letters == 0);
 }
 
 /// Only the record with the key 0 is bad.
