@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
+use std::task::{Wake, Waker};
 
 use crate::error::BoxError;
 
@@ -117,6 +118,8 @@ pub(crate) enum CallEnd {
 pub(crate) struct OpenWaits {
     dependencies: Arc<()>,
     producers: Arc<()>,
+    /// The newest one, which the next delivery can usually use again without an allocation.
+    delivery_waker: Option<Arc<DeliveryWaker>>,
     /// The last call that has ended in the current poll.
     pub(crate) call_end: Option<CallEnd>,
 }
@@ -141,6 +144,36 @@ impl WaitMark {
     }
 }
 
+/// A waker that marks its handler as waiting for as long as the producer holds it.
+///
+/// The `Delivery` cannot hold the mark itself. A handler may poll it once, for example in a `select!`, keep it, and then hang elsewhere.
+/// Nothing would remove that mark when the record is acknowledged, and the handler would never time out.
+#[derive(Debug)]
+pub(crate) struct DeliveryWaker {
+    target: Waker,
+    _mark: WaitMark,
+}
+
+impl DeliveryWaker {
+    /// Returns None outside a handler.
+    pub(crate) fn wrap(target: &Waker) -> Option<Waker> {
+        with_open_waits(|waits| {
+            waits.delivery_waker.take_if(|newest| !newest.target.will_wake(target));
+            let create = || Arc::new(Self { target: target.clone(), _mark: WaitMark::new(&waits.producers) });
+            Waker::from(Arc::clone(waits.delivery_waker.get_or_insert_with(create)))
+        })
+    }
+}
+
+impl Wake for DeliveryWaker {
+    fn wake(self: Arc<Self>) {
+        // The mark must be gone before another thread polls the handler.
+        let target = self.target.clone();
+        drop(self);
+        target.wake();
+    }
+}
+
 /// What an unfinished handler waits for.
 #[cfg(feature = "processor")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,7 +195,8 @@ impl OpenWaits {
     }
 
     pub(crate) fn cause(&self) -> WaitCause {
-        if Arc::strong_count(&self.producers) > 1 {
+        let has_unused_mark = self.delivery_waker.as_ref().is_some_and(|waker| Arc::strong_count(waker) == 1);
+        if Arc::strong_count(&self.producers) > 1 + usize::from(has_unused_mark) {
             WaitCause::Producer
         } else if Arc::strong_count(&self.dependencies) > 1 {
             WaitCause::Dependency

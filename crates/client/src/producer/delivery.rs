@@ -10,7 +10,7 @@ use futures_core::Stream;
 use milena_core::producer;
 use milena_core::record::RecordMetadata;
 
-use crate::dependency::WaitMark;
+use crate::dependency::DeliveryWaker;
 use crate::error::{Error, Result};
 use crate::process::{Process, fork_error};
 
@@ -23,14 +23,12 @@ use crate::process::{Process, fork_error};
 pub struct Delivery {
     queued: producer::Delivery,
     process: Process,
-    /// Stops the timeout of a processor's handler that awaits this delivery.
-    wait_mark: Option<WaitMark>,
 }
 
 impl Delivery {
     #[inline]
     pub(super) fn new(delivery: producer::Delivery, process: Process) -> Self {
-        Self { queued: delivery, process, wait_mark: None }
+        Self { queued: delivery, process }
     }
 
     /// Returns the partition of the record.
@@ -51,7 +49,6 @@ impl Delivery {
             return Some(Err(fork_error(true)));
         }
         let outcome = self.queued.result()?;
-        self.wait_mark = None;
         Some(outcome.map_err(|error| self.failed(&error)))
     }
 
@@ -65,12 +62,12 @@ impl Future for Delivery {
     type Output = Result<RecordMetadata>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        if self.process.is_forked() {
-            return Poll::Ready(Err(fork_error(true)));
+        if let Some(result) = self.result() {
+            return Poll::Ready(result);
         }
-        let polled = Pin::new(&mut self.queued).poll(cx);
-        self.wait_mark = if polled.is_pending() { WaitMark::for_producer() } else { None };
-        let outcome = ready!(polled);
+        let marked = DeliveryWaker::wrap(cx.waker());
+        let mut cx = Context::from_waker(marked.as_ref().unwrap_or(cx.waker()));
+        let outcome = ready!(Pin::new(&mut self.queued).poll(&mut cx));
         Poll::Ready(outcome.map_err(|error| self.failed(&error)))
     }
 }

@@ -301,6 +301,24 @@ async fn processor_17_outage_of_the_output_topic_writes_each_output_once() -> Te
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn processor_17_kept_delivery_stops_the_timeout_only_until_its_result() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..1).await?;
+    let producer = Producer::builder(broker.bootstrap()).set("linger.ms", "100").build()?;
+    let processor = subscribed(member(&broker))?.process(Order::ByPartition);
+    let processor = processor.retry(Backoff::exponential(Duration::ZERO).attempts(1));
+    let run = processor.handler_timeout(Duration::from_millis(10)).run(async |record| {
+        let mut delivery = producer.send(Record::from(&record).topic("t")).await?;
+        tokio::select! { biased; _ = &mut delivery => {}, () = async {} => {} }
+        pending().await
+    });
+    let error = timeout(LIMIT, run).await?.expect_err("the handler hangs");
+    assert!(error.to_string().contains("the handler has timed out"), "{error}");
+    broker.shutdown().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn processor_08_metrics_show_the_work_and_are_documented() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..5).await?;
