@@ -18,6 +18,9 @@ use crate::error::Result;
 const COPY_AGE: Duration = Duration::from_millis(100);
 /// The time that a handler is expected to take until the first ones of its partition have succeeded.
 const INITIAL_HANDLER_TIME: Duration = Duration::from_secs(1);
+/// The least time that is expected for a key until its first handler has succeeded, because it may be slower than all others. With the
+/// defaults, 34 of its records can enter. A longer time would cost much concurrency if each key's records come in a burst.
+const INITIAL_LANE_TIME: Duration = Duration::from_millis(100);
 
 /// The records that run one after the other. Keys with the same hash share a lane, which only costs concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -89,8 +92,8 @@ struct Lanes {
     key_hasher: RandomState,
     /// The lanes that have unfinished records.
     queues: HashMap<LaneId, LaneQueue>,
-    /// The lane of the newest record and its length, if that length can pause the partition.
-    newest: Option<(LaneId, u32)>,
+    /// The lane of the newest record, if its length can pause the partition.
+    newest: Option<(LaneId, LaneWork)>,
     /// The time of the slowest recent handler that has succeeded.
     handler_time: Duration,
 }
@@ -98,9 +101,17 @@ struct Lanes {
 #[derive(Debug)]
 struct LaneQueue {
     last: Place,
-    len: u32,
+    work: LaneWork,
     /// Whether its first record has met an outage.
     is_unavailable: bool,
+}
+
+/// What a drain would have to do for a lane.
+#[derive(Clone, Copy, Debug, Default)]
+struct LaneWork {
+    len: u32,
+    /// The time of the slowest recent handler of this lane that has succeeded.
+    handler_time: Option<Duration>,
 }
 
 impl Lanes {
@@ -110,7 +121,9 @@ impl Lanes {
     /// that handlers take 200 ms and 100 records of a key wait. If a later record with another key started now, a drain would need 20 s
     /// to commit it. Looking at the newest record is enough, because each earlier one has passed this check when it was the newest.
     fn is_too_long(&self, limit: Duration) -> bool {
-        self.newest.is_some_and(|(_, len)| len > 1 && self.handler_time.saturating_mul(len) > limit)
+        let Some((_, LaneWork { len, handler_time })) = self.newest else { return false };
+        len > 1
+            && handler_time.unwrap_or(INITIAL_LANE_TIME).max(self.handler_time).saturating_mul(len) > limit
     }
 
     fn lane_of(&self, record: &ConsumerRecord) -> Option<LaneId> {
@@ -171,12 +184,15 @@ impl PartitionWork {
         self.bytes += bytes;
         self.lanes.newest = None;
         let Some(lane) = lane else { return Ok(Some(place)) };
-        let queue =
-            self.lanes.queues.entry(lane).or_insert(LaneQueue { last: place, len: 0, is_unavailable: false });
-        let predecessor = Some(std::mem::replace(&mut queue.last, place)).filter(|_| queue.len > 0);
-        queue.len += 1;
+        let queue = self.lanes.queues.entry(lane).or_insert(LaneQueue {
+            last: place,
+            work: LaneWork::default(),
+            is_unavailable: false,
+        });
+        let predecessor = Some(std::mem::replace(&mut queue.last, place)).filter(|_| queue.work.len > 0);
+        queue.work.len += 1;
         if !queue.is_unavailable && self.lanes.order == Order::ByKey {
-            self.lanes.newest = Some((lane, queue.len));
+            self.lanes.newest = Some((lane, queue.work));
         }
         let Some(predecessor) = predecessor.and_then(|place| self.window.get_mut(place)) else {
             return Ok(Some(place));
@@ -185,31 +201,30 @@ impl PartitionWork {
         Ok(None)
     }
 
-    /// Marks a record as finished. Returns the next record of its lane.
+    /// Marks a record as finished, with the time of its handler if that has succeeded. Returns the next record of its lane.
     #[inline]
-    pub(super) fn finish(&mut self, place: Place) -> Option<Place> {
+    pub(super) fn finish(&mut self, place: Place, handler_time: Option<Duration>) -> Option<Place> {
         let job = self.window.finish(place)?;
         self.unfinished -= 1;
         self.bytes -= size_of_record(&job.record);
-        if let Entry::Occupied(mut queue) = self.lanes.queues.entry(job.lane?) {
-            if let Some((lane, len)) = &mut self.lanes.newest
-                && lane == queue.key()
-            {
-                *len -= 1;
-            }
-            queue.get_mut().is_unavailable = false;
-            queue.get_mut().len -= 1;
-            if queue.get().len == 0 {
-                queue.remove();
-            }
+        if let Some(time) = handler_time {
+            self.lanes.handler_time = next_estimate(self.lanes.handler_time, time);
+        }
+        let lane = job.lane?;
+        let Entry::Occupied(mut entry) = self.lanes.queues.entry(lane) else { return job.successor };
+        let LaneQueue { work, is_unavailable, .. } = entry.get_mut();
+        *is_unavailable = false;
+        work.len -= 1;
+        if let Some(time) = handler_time {
+            work.handler_time = Some(next_estimate(work.handler_time.unwrap_or_default(), time));
+        }
+        if self.lanes.newest.is_some_and(|(newest, _)| newest == lane) {
+            self.lanes.newest = Some((lane, *work));
+        }
+        if work.len == 0 {
+            entry.remove();
         }
         job.successor
-    }
-
-    /// Notes the time of a handler that has succeeded. The estimate rises at once, and falls by an eighth with each faster handler.
-    #[inline]
-    pub(super) fn note_handler_time(&mut self, time: Duration) {
-        self.lanes.handler_time = time.max(self.lanes.handler_time / 8 * 7);
     }
 
     /// Notes that the call for a record has met an outage, and returns how many it has met.
@@ -259,6 +274,12 @@ impl PartitionWork {
             *limit = place.min(*limit);
         }
     }
+}
+
+/// The estimate of a handler's time rises at once, and falls by an eighth with each faster handler.
+#[inline]
+fn next_estimate(estimate: Duration, time: Duration) -> Duration {
+    time.max(estimate / 8 * 7)
 }
 
 fn size_of_record(record: &ConsumerRecord) -> usize {

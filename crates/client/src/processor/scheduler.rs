@@ -382,7 +382,6 @@ impl Scheduler {
                 self.totals.successes += 1;
                 self.breaker.note_success(kind == TaskKind::Handler(CallKind::AfterOutage), now);
                 self.queues.ready.set_failing(job.reader, false);
-                work.note_handler_time(now - started_at);
             }
             TaskOutcome::Written(Ok(())) => self.totals.dead_letters += 1,
             TaskOutcome::Handled(Err(error)) if error.is_unavailable() => {
@@ -391,7 +390,8 @@ impl Scheduler {
             TaskOutcome::Handled(Err(error)) => return self.handle_failure(job, &error, now),
             TaskOutcome::Written(Err(error)) => return self.handle_failed_write(job, error, now),
         }
-        if let Some(place) = work.finish(job.place) {
+        let handler_time = (kind != TaskKind::DeadLetter).then(|| now - started_at);
+        if let Some(place) = work.finish(job.place, handler_time) {
             self.queues.ready.push_untried(JobId { place, ..job });
         }
     }

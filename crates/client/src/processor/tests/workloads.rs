@@ -486,3 +486,34 @@ fn processor_16_clean_shutdown_redelivers_nothing() {
         }
     }
 }
+
+/// The slow key appears when the partition has seen only fast handlers. Above 280 ms, it must first work off its first 34 records.
+#[test]
+fn processor_16_shutdown_redelivers_nothing_if_a_hot_key_is_slower_than_the_others() {
+    let generate = |rng: &mut SmallRng| {
+        (
+            rng.random_range(50..=1_000),
+            rng.random_range(1..50),
+            rng.random_range(2..10),
+            rng.random_range(0..5_000),
+        )
+    };
+    for case in cases((200, 20, 5, 500), generate) {
+        let (slow, fast, step, stops_at) = case;
+        let handler = |call: Call| vec![Wait(OwnWork, if call.key == 0 { slow } else { fast })];
+        let mut service = Service::new(defaults(100, None), handler);
+        service.produce(0, (1..5_000).map(|index| if index > 300 && index % step == 0 { 0 } else { index }));
+        service.run_until(stops_at + (34 * slow).saturating_sub(9_500));
+        service.scheduler.stop(Ok(()), service.instant());
+        service.run_until(FOR_EVER);
+        assert_eq!(service.stored[&0] as usize, service.calls.len(), "{case:?}");
+    }
+}
+
+#[test]
+fn processor_03_short_bursts_of_each_key_use_all_slots() {
+    let mut service = Service::new(defaults(100, None), |_| vec![Wait(OwnWork, 20)]);
+    service.produce(0, (0..10_000).map(|index| index / 8));
+    service.run_until(2_500);
+    assert_eq!(service.successes.len(), 10_000);
+}
