@@ -80,7 +80,7 @@ impl CircuitBreaker {
     #[inline]
     pub(super) fn note_success(&mut self, is_recovery: bool, now: Instant) {
         if self.state == BreakerState::Open {
-            tracing::warn!("the circuit breaker has closed: a handler has succeeded again");
+            tracing::warn!("the circuit breaker has closed: a handler has ended without an outage");
         }
         self.state = BreakerState::Closed;
         self.outages_in_a_row = 0;

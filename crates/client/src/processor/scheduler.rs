@@ -387,7 +387,14 @@ impl Scheduler {
             TaskOutcome::Handled(Err(error)) if error.is_unavailable() => {
                 return self.handle_outage(job, &error, now);
             }
-            TaskOutcome::Handled(Err(error)) => return self.handle_failure(job, &error, now),
+            TaskOutcome::Handled(Err(error)) => {
+                // The record has got past its outage. A bad record that has met none proves nothing: it may fail before it makes a call.
+                if kind == TaskKind::Handler(CallKind::AfterOutage) {
+                    self.breaker.note_success(true, now);
+                    self.queues.ready.set_failing(job.reader, false);
+                }
+                return self.handle_failure(job, &error, now);
+            }
             TaskOutcome::Written(Err(error)) => return self.handle_failed_write(job, error, now),
         }
         let handler_time = (kind != TaskKind::DeadLetter).then(|| now - started_at);

@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use HandlerStep::{Answer, Block, BlockMicros, Outage, Wait};
+use HandlerStep::{Answer, Block, BlockMicros, Outage, Refusal, Wait};
 use WaitCause::{Dependency, OwnWork, Producer};
 
 const FOR_EVER: u64 = 1_000_000_000;
@@ -25,6 +25,7 @@ enum HandlerStep {
     /// A call to a dependency returns `Ok`.
     Answer,
     Outage,
+    Refusal,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -196,6 +197,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 }
                 Some(Answer) => call_end = Some(CallEnd::Answer),
                 Some(Outage) => break Err(HandlerError::unavailable("the database is down")),
+                Some(Refusal) => break Err(HandlerError::permanent("the record is invalid")),
                 None => break Ok(()),
             }
         };
@@ -328,6 +330,19 @@ fn processor_15_probes_find_a_healthy_record_behind_failing_ones() {
     service.produce(0, [400]);
     service.run_until(7_000);
     assert_eq!(service.successes.len(), 1);
+}
+
+#[test]
+fn processor_15_breaker_closes_after_an_outage_if_all_records_are_bad() {
+    for case in cases((25, 4_000), |rng| (rng.random_range(20..500), rng.random_range(3_000..30_000))) {
+        let (records, returns_at) = case;
+        let handler = |call: Call| vec![if call.started_at < returns_at { Outage } else { Refusal }];
+        let mut service = Service::new(defaults(10, None), handler);
+        service.produce(0, 0..records);
+        service.run_until(returns_at + 5_000);
+        let counts = service.scheduler.counts();
+        assert!(service.has_opened && !counts.is_breaker_open && counts.dead_letters == records, "{case:?}");
+    }
 }
 
 /// The steps before the last one end within the timeout, except for those that do not count.
