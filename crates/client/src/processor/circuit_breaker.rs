@@ -3,6 +3,10 @@
 //! A processor does not know which dependency a record needs. The one database of the service may be down, or only that of one tenant.
 //! The breaker tells these cases apart by a single sign: in the second one, some calls still succeed. So any success closes it, and
 //! while it is closed, it limits only the retries of the records that have met an outage.
+//!
+//! A dead tenant can have hundreds of records in a row. If 20 of them were enough to restrict the calls again, each healthy record among
+//! them would need a lucky probe. So when a dependency has answered a probe, the breaker tolerates many more outages, until a record that
+//! has met one recovers. If the whole database was down and is back, that happens at once.
 
 use std::time::Duration;
 
@@ -12,6 +16,8 @@ use super::handler::HandlerError;
 
 /// After this many outages without a success between them, failing partitions get only probes.
 const OUTAGES_IN_A_ROW: u32 = 20;
+/// The same while only some tenants seem to be down. It is the default bound on the records of a partition.
+const OUTAGES_IN_A_ROW_OF_TENANT: u32 = 1_000;
 /// The breaker does not open within this time after a success.
 const RECENT_SUCCESS: Duration = Duration::from_secs(2);
 /// A probe does not wait for the result of the previous one, which may hang.
@@ -37,6 +43,8 @@ pub(super) enum BreakerState {
 pub(super) struct CircuitBreaker {
     state: BreakerState,
     outages_in_a_row: u32,
+    /// The outages in a row at which the state becomes `Opening`.
+    tolerated_outages: u32,
     succeeded_at: Instant,
     /// The end of the interval after the last limited call, until that time has come.
     paused_until: Option<Instant>,
@@ -51,6 +59,7 @@ impl CircuitBreaker {
         Self {
             state: BreakerState::Closed,
             outages_in_a_row: 0,
+            tolerated_outages: OUTAGES_IN_A_ROW,
             succeeded_at: Instant::ORIGIN,
             paused_until: None,
             credits: 0,
@@ -76,6 +85,14 @@ impl CircuitBreaker {
         }
     }
 
+    /// Notes that a probe has succeeded with the answer of a dependency, before [`note_success`](Self::note_success). A probe without a
+    /// call, such as that for a record which the handler ignores, says nothing about tenants.
+    pub(super) fn note_answered_probe(&mut self) {
+        if self.state != BreakerState::Closed {
+            self.tolerated_outages = OUTAGES_IN_A_ROW_OF_TENANT;
+        }
+    }
+
     /// `is_recovery` says that the previous call for the record has met an outage.
     #[inline]
     pub(super) fn note_success(&mut self, is_recovery: bool, now: Instant) {
@@ -86,6 +103,7 @@ impl CircuitBreaker {
         self.outages_in_a_row = 0;
         self.succeeded_at = now;
         if is_recovery {
+            self.tolerated_outages = OUTAGES_IN_A_ROW;
             self.credits = self.credits_max.min(self.credits + CREDITS_PER_RECOVERY);
         }
     }
@@ -100,11 +118,15 @@ impl CircuitBreaker {
             tracing::warn!(%error, "a dependency of a handler is unavailable: its records wait, and use no attempts");
         }
         self.outages_in_a_row = self.outages_in_a_row.saturating_add(1);
-        if self.outages_in_a_row < OUTAGES_IN_A_ROW {
+        let has_recent_success = now < self.succeeded_at + RECENT_SUCCESS;
+        if !has_recent_success {
+            self.tolerated_outages = OUTAGES_IN_A_ROW;
+        }
+        if self.outages_in_a_row < self.tolerated_outages {
             return;
         }
         self.credits = 0;
-        if now < self.succeeded_at + RECENT_SUCCESS {
+        if has_recent_success {
             self.state = BreakerState::Opening;
         } else {
             self.state = BreakerState::Open;

@@ -7,8 +7,6 @@
 
 use std::collections::VecDeque;
 
-use rand::{Rng, RngExt};
-
 use super::circuit_breaker::{BreakerState, CircuitBreaker};
 use super::offset_window::Place;
 
@@ -62,6 +60,26 @@ struct ReadyPartition {
     running: [usize; KINDS.len()],
     /// Whether a call has met an outage since the partition's last success.
     is_failing: bool,
+    /// The untried records that probes have taken while the breaker was open.
+    samples: u32,
+}
+
+impl ReadyPartition {
+    /// Removes an untried record for a probe.
+    ///
+    /// Neighbouring records often belong to the same tenant. If probes took only the oldest, a healthy record behind 400 failing ones would
+    /// wait for 400 probes. So every fourth probe takes the newest record, and the others step through the queue by the golden ratio: to 62 %,
+    /// 24 %, 85 % and so on. Unlike random choices, these leave no large gap.
+    fn take_sample(&mut self) -> Option<Place> {
+        let places = &mut self.places[CallKind::First as usize];
+        self.samples = self.samples.wrapping_add(1);
+        if self.samples.is_multiple_of(4) {
+            return places.pop_back();
+        }
+        let steps = (self.samples - self.samples / 4) as usize % 1_000;
+        let per_mille = steps * 618 % 1_000;
+        places.remove(places.len().saturating_mul(per_mille) / 1_000)
+    }
 }
 
 /// The records that wait only for a slot, and the slots in use.
@@ -189,15 +207,17 @@ impl ReadyQueue {
 
     /// Removes the record for the call that [`peek`](Self::peek) has just returned.
     #[inline]
-    pub(super) fn pop(&mut self, call: NextCall, rng: &mut impl Rng) -> Option<JobId> {
+    pub(super) fn pop(&mut self, call: NextCall, breaker: BreakerState) -> Option<JobId> {
         let turns = &mut self.turns[call.kind as usize];
         let reader = turns.remove(call.position)?;
-        let places = &mut self.partitions[reader.0].places[call.kind as usize];
-        // Neighbouring records often belong to the same tenant. If probes took only the oldest, a healthy record behind 400 failing
-        // ones would wait for 400 probes.
-        let takes_newest = call.is_probe && call.kind == CallKind::First && rng.random();
-        let place = if takes_newest { places.pop_back() } else { places.pop_front() }?;
-        if !places.is_empty() {
+        let partition = &mut self.partitions[reader.0];
+        // A drain must finish all records before one that has started. So a short outage, which does not open the breaker, skips none.
+        let place = if breaker == BreakerState::Open && call.kind == CallKind::First {
+            partition.take_sample()?
+        } else {
+            partition.places[call.kind as usize].pop_front()?
+        };
+        if !partition.places[call.kind as usize].is_empty() {
             turns.push_back(reader);
         }
         self.kinds.sort_by_key(|kind| *kind == call.kind);

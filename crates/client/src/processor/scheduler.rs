@@ -96,6 +96,10 @@ struct RunningTask {
     job: JobId,
     kind: TaskKind,
     started_at: Instant,
+    /// Whether it has started while the circuit breaker was not closed.
+    is_probe: bool,
+    /// Whether a dependency has answered it.
+    has_answer: bool,
     /// None if the task has no timeout.
     timer: Option<HandlerTimer>,
 }
@@ -306,7 +310,7 @@ impl Scheduler {
         }
         loop {
             let call = self.queues.ready.peek(&self.breaker)?;
-            let job = self.queues.ready.pop(call, &mut self.rng)?;
+            let job = self.queues.ready.pop(call, self.breaker.state())?;
             if let Some(started) = self.start_task(job, TaskKind::Handler(call.kind), now) {
                 if call.is_limited() {
                     self.breaker.note_limited_call(now);
@@ -331,7 +335,9 @@ impl Scheduler {
         };
         work.running += 1;
         work.started_until = work.started_until.max(id.place.next());
-        let mut running = RunningTask { job: id, kind, started_at: now, timer: None };
+        let is_probe = self.breaker.state() != BreakerState::Closed;
+        let mut running =
+            RunningTask { job: id, kind, started_at: now, is_probe, has_answer: false, timer: None };
         if let TaskKind::Handler(call) = kind {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
@@ -353,8 +359,10 @@ impl Scheduler {
         waits_for: WaitCause,
     ) {
         let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
+        let Some(task) = slots.get_mut(task.0) else { return blocked.note_poll(poll) };
+        task.has_answer |= call_end == Some(CallEnd::Answer);
         if let Some(timeout) = self.rules.handler_timeout
-            && let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(task.0)
+            && let Some(timer) = &mut task.timer
         {
             timer.note_poll(poll, call_end, waits_for, blocked);
             *first_timeout_at = timer.timeout_at(timeout, blocked).min(*first_timeout_at);
@@ -375,11 +383,17 @@ impl Scheduler {
 
     #[inline]
     pub(super) fn complete_task(&mut self, task: TaskId, outcome: TaskOutcome, now: Instant) {
-        let Some(RunningTask { job, kind, started_at, .. }) = self.end_task(task) else { return };
+        let Some(RunningTask { job, kind, started_at, is_probe, has_answer, .. }) = self.end_task(task)
+        else {
+            return;
+        };
         let Some((_, work)) = self.partitions.get_mut(job.reader.0) else { return };
         match outcome {
             TaskOutcome::Handled(Ok(())) => {
                 self.totals.successes += 1;
+                if is_probe && has_answer {
+                    self.breaker.note_answered_probe();
+                }
                 self.breaker.note_success(kind == TaskKind::Handler(CallKind::AfterOutage), now);
                 self.queues.ready.set_failing(job.reader, false);
             }

@@ -333,6 +333,53 @@ fn processor_15_probes_find_a_healthy_record_behind_failing_ones() {
 }
 
 #[test]
+fn processor_15_healthy_run_among_the_records_of_a_dead_tenant_is_finished() {
+    let generate =
+        |rng: &mut SmallRng| (rng.random_range(1..4), rng.random_range(50..800), rng.random_range(0..50));
+    for case in cases((1, 400, 0), generate) {
+        let (partitions, first, time) = case;
+        let handler = |call: Call| {
+            vec![
+                Wait(Dependency, time),
+                if (first..first + 100).contains(&call.key) { Answer } else { Outage },
+            ]
+        };
+        let mut service = Service::new(defaults(100, None), handler);
+        (0..partitions).for_each(|partition| service.produce(partition, 0..900));
+        service.run_until(8_000 * partitions as u64);
+        assert_eq!(service.successes.len(), 100 * partitions, "{case:?}");
+    }
+}
+
+#[test]
+fn processor_15_single_healthy_records_among_those_of_a_dead_tenant_are_finished() {
+    for step in cases(30, |rng| rng.random_range(21..50)) {
+        let handler = |call: Call| vec![if call.key.is_multiple_of(step) { Answer } else { Outage }];
+        let mut service = Service::new(defaults(100, None), handler);
+        service.produce(0, 1..=900);
+        service.run_until(step * 1_000);
+        assert_eq!(service.successes.len() as u64, 900 / step, "{step}");
+    }
+}
+
+/// The probe that ends one outage must not leave the database unprotected in the next.
+#[test]
+fn processor_15_each_of_several_outages_gets_few_calls() {
+    for time in cases(100, |rng| rng.random_range(50..1_000)) {
+        let is_down = |call: &Call| call.started_at % 15_000 >= 5_000;
+        let handler = |call| if is_down(&call) { vec![Outage] } else { vec![Wait(Dependency, time), Answer] };
+        let mut service = Service::new(defaults(10, None), handler);
+        (0..3).for_each(|partition| service.produce(partition, 0..2_000));
+        service.run_until(45_000);
+        let calls = service.calls.iter().filter(|call| is_down(call)).count();
+        // A handler from before an outage that succeeds during it closes the breaker too, which allows 20 more calls.
+        let ends = BTreeSet::from_iter(service.successes.iter().map(|call| call.started_at + time));
+        let closings = ends.iter().filter(|end| *end % 15_000 >= 5_000).count();
+        assert!(calls <= 3 * 61 + 21 * closings, "{time}: {calls} calls, {closings} closings");
+    }
+}
+
+#[test]
 fn processor_15_breaker_closes_after_an_outage_if_all_records_are_bad() {
     for case in cases((25, 4_000), |rng| (rng.random_range(20..500), rng.random_range(3_000..30_000))) {
         let (records, returns_at) = case;
@@ -531,4 +578,24 @@ fn processor_03_short_bursts_of_each_key_use_all_slots() {
     service.produce(0, (0..10_000).map(|index| index / 8));
     service.run_until(2_500);
     assert_eq!(service.successes.len(), 10_000);
+}
+
+#[test]
+fn processor_16_shutdown_after_a_short_outage_redelivers_nothing() {
+    for case in cases((1, 1_500), |rng| (rng.random_range(1..6), rng.random_range(300..1_900))) {
+        let (partitions, length) = case;
+        let handler = |call: Call| {
+            vec![if (3_000..3_000 + length).contains(&call.started_at) {
+                Outage
+            } else {
+                Wait(Dependency, 200)
+            }]
+        };
+        let mut service = Service::new(defaults(10, None), handler);
+        (0..partitions).for_each(|partition| service.produce(partition, 0..2_000));
+        service.run_until(6_000);
+        service.scheduler.stop(Ok(()), service.instant());
+        service.run_until(FOR_EVER);
+        assert_eq!(service.stored.values().sum::<i64>() as usize, service.successes.len(), "{case:?}");
+    }
 }
