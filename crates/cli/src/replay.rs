@@ -15,9 +15,10 @@ use crate::output::print;
 use crate::settings::Property;
 
 const ERROR_HEADER_PREFIX: &str = "__dlq.errors.";
-/// The original topic has accepted each record once, so the producer accepts whatever fits into its buffer.
-const PRODUCER_DEFAULTS: [(&str, &str); 2] =
-    [("max.request.size", "33554432"), ("allow.auto.create.topics", "false")];
+/// The original topic has accepted each record once, so the producer accepts whatever fits into its buffer. The topic's limit applies
+/// after compression, so a large record may fit only if it is compressed again.
+const PRODUCER_DEFAULTS: [(&str, &str); 3] =
+    [("max.request.size", "33554432"), ("compression.type", "gzip"), ("allow.auto.create.topics", "false")];
 
 pub(crate) async fn run(global: &Global, args: &ReplayArgs) -> anyhow::Result<Outcome> {
     if let Some(reason) = Cluster::without_data(global) {
@@ -121,8 +122,6 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
     let topic = error_header(letter, "topic")?;
     let partition =
         error_header(letter, "partition")?.parse().context("its original partition is not a number")?;
-    // The dead letter of a share group has only headers, unless the group copies its records.
-    ensure!(letter.key.is_some() || letter.value.is_some(), "it has neither a key nor a value");
     let all_headers = Vec::from_iter(&letter.headers);
     let mut headers = Vec::new();
     for header in &all_headers {
@@ -131,6 +130,9 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
             headers.push(Header { key, value: header.value.as_deref() });
         }
     }
+    // The dead letter of a share group has only the error headers, unless the group copies its records.
+    let has_content = letter.key.is_some() || letter.value.is_some() || !headers.is_empty();
+    ensure!(has_content, "it has no key, no value and no headers of its own");
     let record = Record { key: letter.key.as_deref(), value: letter.value.as_deref(), ..Record::to(&topic) };
     Ok(producer.send(record.partition(partition).headers(&headers)).await?)
 }

@@ -25,3 +25,18 @@ fn processor_18_dead_letters_return_once_without_their_error_headers() {
     let orders = sandbox.ok(&["consume", "orders", "-e", "-f", r"%p %k %s %h\n"]);
     assert_eq!(orders, "2 k a own=1\n2 k b own=1\n2 k c own=1\n");
 }
+
+#[test]
+fn processor_18_large_dead_letter_and_one_with_only_headers_are_replayed() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    sandbox.ok(&words("topics create -t orders -p 3 -c max.message.bytes=2000"));
+    sandbox.ok(&words("topics create -t dlq -p 1"));
+    let only_headers = letter("v").replace(r#""k""#, "null").replace(r#""v""#, "null");
+    let without_content = only_headers.replace(r#""own","1","#, "");
+    let letters = [letter(&"a".repeat(50_000)), only_headers, without_content];
+    sandbox.run_with(&words("produce dlq --json"), letters.concat()).ok();
+    let error = sandbox.run(&words("replay dlq")).error(1);
+    assert!(error.contains("offset 2 of dlq-0") && error.contains("no headers of its own"), "{error}");
+    assert_eq!(sandbox.ok(&["consume", "orders", "-e", "-f", r"%S %h\n"]), "50000 own=1\n-1 own=1\n");
+}
