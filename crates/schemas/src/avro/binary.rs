@@ -164,3 +164,12 @@ pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     write_count(bytes.len(), out);
     out.extend_from_slice(bytes);
 }
+
+/// Writes lengths or indexes before the data that begins at `at`.
+pub(super) fn insert_counts(counts: &[usize], at: usize, out: &mut Vec<u8>) {
+    let length = out.len() - at;
+    for count in counts {
+        write_count(*count, out);
+    }
+    out[at..].rotate_left(length);
+}

@@ -1,5 +1,6 @@
 //! [`Decoder`]: reads Avro into serde types.
 
+use std::any::type_name;
 use std::ptr;
 
 use serde::de::value::{SeqDeserializer, StrDeserializer};
@@ -35,43 +36,77 @@ impl<'a, 'de> Decoder<'a, 'de> {
     /// Continues with the branch that the data selects, if the type is a union.
     #[inline]
     fn enter_union(&mut self) -> Result<()> {
-        if let Kind::Union(branches) = &self.node.kind {
-            (self.node, self.branches) = (&self.nodes[*self.input.choice(branches)?.1], branches);
-        }
+        if let Kind::Union(branches) = &self.node.kind { self.enter_branch(branches) } else { Ok(()) }
+    }
+
+    fn enter_branch(&mut self, branches: &'a [NodeId]) -> Result<()> {
+        (self.node, self.branches) = (&self.nodes[*self.input.choice(branches)?.1], branches);
         Ok(())
     }
 
-    /// Fails if the union has several records, or several enums, and the Rust type does not stand for the one in the data.
+    /// Whether the data is the only branch with this simple name. That is the usual case, and needs no search for the best fit.
+    fn is_only_branch_named(&self, name: &str) -> bool {
+        self.branches
+            .iter()
+            .map(|id| &self.nodes[*id])
+            .all(|node| (node.simple_name == name) == ptr::eq(node, self.node))
+    }
+
+    /// Fails if the data is a named branch for which the Rust type does not stand.
     ///
-    /// Their fields cannot tell: `Option<Paid>` would also read the branch `Failed`, and a variant `Event` both `a.Event` and `b.Event`.
+    /// The fields cannot tell: `Option<Paid>` would also read the branch `Failed`, and a variant `Event` both `a.Event` and `b.Event`.
     fn check_branch(&self, rust: &RustType) -> Result<()> {
-        let mut rivals = self.branches.iter().filter(|id| self.nodes[**id].type_of() == self.node.type_of());
-        if !self.node.is_named() || rivals.nth(1).is_none() {
+        if !self.node.is_named() || self.branches.is_empty() {
             return Ok(());
         }
         match rust.find_branch(self.nodes, self.branches)? {
             Some((_, node)) if ptr::eq(node, self.node) => Ok(()),
-            _ => Err(Error::invalid_record(format_args!(
-                "the data is {}, which does not match {rust}",
-                self.node.name
-            ))),
+            _ => Err(rust.mismatch(self.node)),
         }
+    }
+
+    /// For a Rust type that reveals no name: fails if the data is a record that has all fields of another branch too.
+    fn check_distinct(&self, has_field: impl Fn(&[Field], &Field) -> bool) -> Result<()> {
+        let Kind::Record(fields) = &self.node.kind else { return Ok(()) };
+        for rival in
+            self.branches.iter().map(|id| &self.nodes[*id]).filter(|rival| !ptr::eq(*rival, self.node))
+        {
+            let is_optional = |field: &Field| {
+                self.nodes.branches(&self.nodes[field.node]).any(|node| node.kind == Kind::Null)
+            };
+            if let Kind::Record(needed) = &rival.kind
+                && needed
+                    .iter()
+                    .all(|field| field.default.is_some() || is_optional(field) || has_field(fields, field))
+            {
+                return Err(Error::invalid_record(format_args!(
+                    "the data is {}, and a Rust type without a name cannot tell it from {}: use an enum, without `untagged` or `flatten`",
+                    self.node.name, rival.name
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Like `enter_union`, for a Rust type with a name.
     #[inline]
     fn enter_named(&mut self, avro: Type, name: &'static str) -> Result<()> {
         self.enter_union()?;
-        if self.branches.is_empty() {
+        if self.branches.is_empty() || self.is_only_branch_named(name) {
             return Ok(());
         }
         self.check_branch(&RustType { variant: None, name: Some(name), avro: Some(avro) })
     }
 
     #[inline]
-    fn fields<T>(self, fields: &[Field], visit: impl FnOnce(&mut Fields<'_, 'de>) -> Result<T>) -> Result<T> {
+    fn fields<T>(
+        self,
+        fields: &[Field],
+        names: &[&str],
+        visit: impl FnOnce(&mut Fields<'_, 'de>) -> Result<T>,
+    ) -> Result<T> {
         self.input.nested(fields.len(), |input| {
-            let mut access = Fields { nodes: self.nodes, rest: fields, input };
+            let mut access = Fields { nodes: self.nodes, all: fields, rest: fields, names, input };
             let value = visit(&mut access)?;
             if access.rest.is_empty() { Ok(value) } else { Err(not_all_read()) }
         })
@@ -85,6 +120,10 @@ impl<'a, 'de> Decoder<'a, 'de> {
             if access.left == 0 { Ok(value) } else { Err(not_all_read()) }
         })
     }
+}
+
+fn has_field(fields: &[Field], wanted: &Field) -> bool {
+    fields.iter().any(|field| field.name == wanted.name)
 }
 
 fn not_all_read() -> Error {
@@ -111,7 +150,14 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             Kind::Enum { symbols, .. } => visitor.visit_str(self.input.choice(symbols)?.1),
             Kind::Array(item) => self.items(&nodes[*item], |items| visitor.visit_seq(items)),
             Kind::Map(value) => self.items(&nodes[*value], |items| visitor.visit_map(items)),
-            Kind::Record(fields) => self.fields(fields, |fields| visitor.visit_map(fields)),
+            Kind::Record(fields) => {
+                // Serde copies the data of an `untagged` enum into a private buffer, and then takes the first variant that fits. Only the
+                // name of the visitor tells that from a harmless type such as `serde_json::Value`.
+                if self.branches.len() > 1 && type_name::<V>().contains("::ContentVisitor") {
+                    self.check_distinct(has_field)?;
+                }
+                self.fields(fields, &[], |fields| visitor.visit_map(fields))
+            }
             Kind::Union(_) => Err(Error::invalid_schema("a union contains a union")),
         }
     }
@@ -122,12 +168,49 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         if matches!(self.node.kind, Kind::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
+    #[inline]
+    fn deserialize_str<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
+        self.enter_union()?;
+        match (&self.node.kind, self.node.logical) {
+            (Kind::String, _) => visitor.visit_borrowed_str(self.input.string()?),
+            // Serde accepts bytes as a string, so the decimal 0.49 would become "1".
+            (Kind::Bytes | Kind::Fixed(_), Some(logical)) => {
+                Err(Error::invalid_record(format_args!("the data is a {logical:?}, not a text")))
+            }
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.deserialize_str(visitor)
+    }
+
+    /// A string that the program skips need not be valid.
+    fn deserialize_ignored_any<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
+        self.enter_union()?;
+        match self.node.kind {
+            Kind::String => visitor.visit_borrowed_bytes(self.input.bytes()?),
+            _ => Self { branches: &[], ..self }.deserialize_any(visitor),
+        }
+    }
+
+    /// A struct with `#[serde(flatten)]` appears as a map.
+    fn deserialize_map<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
+        self.enter_union()?;
+        self.check_distinct(has_field)?;
+        self.deserialize_any(visitor)
+    }
+
     fn deserialize_seq<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
         self.enter_union()?;
         let bytes = match &self.node.kind {
             Kind::Bytes => self.input.bytes()?,
             Kind::Fixed(size) => self.input.fixed(*size)?,
-            Kind::Record(fields) => return self.fields(fields, |fields| visitor.visit_seq(fields)),
+            Kind::Record(fields) => {
+                self.check_distinct(|_, _| true)?;
+                return self.fields(fields, &[], |fields| visitor.visit_seq(fields));
+            }
             _ => return self.deserialize_any(visitor),
         };
         SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor)
@@ -141,11 +224,16 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         mut self,
         name: &'static str,
-        _: &[&str],
+        names: &[&str],
         visitor: V,
     ) -> Result<V::Value> {
         self.enter_named(Type::Record, name)?;
-        self.deserialize_any(visitor)
+        match &self.node.kind {
+            Kind::Record(fields) => self.fields(fields, names, |fields| visitor.visit_map(fields)),
+            // Serde would take the items for the fields, by their position.
+            Kind::Array(_) => Err(Error::invalid_record("the data is an array, not a record")),
+            _ => self.deserialize_any(visitor),
+        }
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -155,7 +243,7 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value> {
         self.enter_named(Type::Record, name)?;
-        self.deserialize_seq(visitor)
+        Self { branches: &[], ..self }.deserialize_seq(visitor)
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(
@@ -177,6 +265,11 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         if self.node.is_newtype(name) {
             return self.deserialize_tuple_struct(name, 1, visitor);
         }
+        let rust = RustType::with_name_only(name);
+        if rust.find_branch(self.nodes, self.branches)?.is_some() {
+            self.check_branch(&rust)?;
+            self.branches = &[];
+        }
         visitor.visit_newtype_struct(self)
     }
 
@@ -187,17 +280,23 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         names: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        // The most common case needs no look at the content of the variants.
-        if let (Kind::Enum { symbols, default: None }, []) = (&self.node.kind, self.branches)
-            && !names.contains(&self.node.simple_name.as_str())
-        {
-            return visitor.visit_enum(StrDeserializer::new(self.input.choice(symbols)?.1));
-        }
         self.enter_union()?;
+        // The most common cases need no look at the content of the variants.
+        let find = |wanted: &str| names.iter().find(|variant| **variant == wanted);
+        match (&self.node.kind, find(&self.node.name).or_else(|| find(&self.node.simple_name))) {
+            (Kind::Enum { symbols, default: None }, None) if self.is_only_branch_named(name) => {
+                return visitor.visit_enum(StrDeserializer::new(self.input.choice(symbols)?.1));
+            }
+            (Kind::Record(_), Some(name)) if self.is_only_branch_named(name) => {
+                return visitor.visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
+            }
+            _ => {}
+        }
         let (node, (rust_enum, visitor)) = (self.node, variants::inspect(names, visitor)?);
         let fits =
             rust_enum.variants.iter().map(|rust| (rust, rust.read_fit(node, self.nodes, self.branches)));
         if let Some(rust) = best(&node.name, fits)? {
+            rust.check_variant(node)?;
             self.check_branch(rust)?;
             let name = rust.variant.unwrap_or_default();
             return visitor.visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
@@ -219,14 +318,31 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit map identifier ignored_any
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char bytes byte_buf unit identifier
     }
 }
 
 struct Fields<'a, 'de> {
     nodes: &'a Nodes,
+    all: &'a [Field],
     rest: &'a [Field],
+    /// The fields of the Rust struct.
+    names: &'a [&'a str],
     input: &'a mut Input<'de>,
+}
+
+impl Fields<'_, '_> {
+    /// Returns the name under which the struct knows the field. Without its alias, a renamed field would be skipped, and read as `None`.
+    #[cold]
+    fn rust_name<'f>(&self, field: &'f Field) -> &'f str {
+        if self.names.contains(&field.name.as_str()) {
+            return &field.name;
+        }
+        let is_wanted = |alias: &&String| {
+            self.names.contains(&alias.as_str()) && self.all.iter().all(|other| other.name != **alias)
+        };
+        field.aliases.iter().find(is_wanted).unwrap_or(&field.name)
+    }
 }
 
 impl<'de> MapAccess<'de> for Fields<'_, 'de> {
@@ -234,7 +350,9 @@ impl<'de> MapAccess<'de> for Fields<'_, 'de> {
 
     #[inline]
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
-        self.rest.first().map(|field| seed.deserialize(StrDeserializer::new(&field.name))).transpose()
+        let Some(field) = self.rest.first() else { return Ok(None) };
+        let name = if field.aliases.is_empty() { &field.name } else { self.rust_name(field) };
+        seed.deserialize(StrDeserializer::new(name)).map(Some)
     }
 
     #[inline]
@@ -332,7 +450,7 @@ impl<'de> VariantAccess<'de> for Branch<'_, 'de> {
         self.decoder.deserialize_seq(visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, _: &[&str], visitor: V) -> Result<V::Value> {
-        self.decoder.deserialize_any(visitor)
+    fn struct_variant<V: Visitor<'de>>(self, names: &'static [&'static str], visitor: V) -> Result<V::Value> {
+        Decoder { branches: &[], ..self.decoder }.deserialize_struct("", names, visitor)
     }
 }

@@ -19,6 +19,9 @@ pub(crate) enum Fit {
     Promotion(Type),
     /// A named type for a Rust value that cannot name it, such as a `fixed` for bytes.
     Unnamed,
+    /// Only the content of a variant has the name of the type, and the variant's own name would be lost. `Paid(OrderPaid)` says nothing
+    /// that the branch `OrderPaid` does not say, but `Refunded(OrderPaid)` would turn a refund into a payment.
+    ReusedContent,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,10 +56,11 @@ pub(super) fn best<T>(
 }
 
 /// Returns how the type `to` of one schema matches the type `from` of another, by the specification. Their content may still differ.
+#[inline]
 pub(crate) fn schema_fit(from: &Node, to: &Node) -> Option<Fit> {
     if from.type_of() != to.type_of() {
         from.type_of().is_promotable_to(to.type_of()).then_some(Fit::Promotion(to.type_of()))
-    } else if from.name == to.name {
+    } else if !from.is_named() || from.name == to.name {
         Some(Fit::TypeName(NameFit::Full))
     } else if to.aliases.contains(&from.name) {
         Some(Fit::TypeName(NameFit::FullAlias))
@@ -65,7 +69,7 @@ pub(crate) fn schema_fit(from: &Node, to: &Node) -> Option<Fit> {
     }
 }
 
-/// What serde reveals about a Rust value. For `Event::Paid(Payment { .. })`, that is the variant `Paid`, the name `Payment`, and a record.
+/// What serde reveals about a Rust value. For `Event::Paid(OrderPaid { .. })`, that is the variant `Paid`, the name `OrderPaid`, and a record.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RustType {
     pub(super) variant: Option<&'static str>,
@@ -75,6 +79,11 @@ pub(super) struct RustType {
 }
 
 impl RustType {
+    /// Matches the branch with this name, whatever its type.
+    pub(super) fn with_name_only(name: &'static str) -> Self {
+        Self { variant: Some(name), ..Self::default() }
+    }
+
     /// Returns the index and the type of the branch to which this Rust type is written.
     #[inline]
     pub(super) fn find_branch<'a>(
@@ -92,6 +101,20 @@ impl RustType {
         self.fit(node).or_else(|| self.avro?.is_promotable_to(to).then_some(Fit::Promotion(to)))
     }
 
+    /// Refuses [`Fit::ReusedContent`]. It counts as a match until here, so that `#[serde(other)]` cannot hide the error.
+    #[inline]
+    pub(super) fn check_variant(&self, node: &Node) -> Result<()> {
+        if self.fit(node) == Some(Fit::ReusedContent) { Err(self.mismatch(node)) } else { Ok(()) }
+    }
+
+    #[cold]
+    pub(super) fn mismatch(&self, node: &Node) -> Error {
+        let name = &node.name;
+        Error::invalid_record(format_args!(
+            "the Avro type {name} does not match {self}: if they mean the same, add #[serde(rename = \"{name}\")]"
+        ))
+    }
+
     /// Returns how this variant matches `node`, which is one of `branches`.
     pub(super) fn read_fit(&self, node: &Node, nodes: &Nodes, branches: &[NodeId]) -> Option<Fit> {
         let promotion = self.avro.filter(|to| node.type_of().is_promotable_to(*to)).map(Fit::Promotion);
@@ -100,7 +123,7 @@ impl RustType {
             // For an enum, a unit variant stands for one symbol, and not for the branch.
             _ if self.avro.is_none() && node.type_of() == Type::Enum => None,
             // `Refunded(Paid)` is not for the branch `Paid` if the union also has `Refunded`.
-            Fit::TypeName(_) if branches.iter().any(is_named) => None,
+            Fit::TypeName(_) | Fit::ReusedContent if branches.iter().any(is_named) => None,
             fit => Some(fit),
         }
     }
@@ -112,10 +135,14 @@ impl RustType {
         }
         match (self.avro?, node.type_of()) {
             (Type::Record, Type::Record) | (Type::Enum, Type::Enum) => {
-                name_fit(self.name?, node).map(Fit::TypeName)
+                let (name, fit) = (self.name?, name_fit(self.name?, node)?);
+                let is_reused = self.variant.is_some_and(|variant| !name.contains(variant));
+                Some(if is_reused { Fit::ReusedContent } else { Fit::TypeName(fit) })
             }
-            // A struct with `#[serde(flatten)]` appears as a map.
-            (Type::Bytes, Type::Fixed) | (Type::Map, Type::Record) if self.variant.is_none() => {
+            // A struct with `#[serde(flatten)]` appears as a map, and a tuple as an array.
+            (Type::Bytes, Type::Fixed) | (Type::Map | Type::Array, Type::Record)
+                if self.variant.is_none() =>
+            {
                 Some(Fit::Unnamed)
             }
             (rust, avro) => (rust == avro).then_some(Fit::SameType),

@@ -15,30 +15,34 @@ mod resolution;
 mod serializer;
 mod variants;
 
+use std::sync::OnceLock;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::binary::Input;
 use self::decoder::Decoder;
 use self::nodes::{Kind, Nodes};
-use self::serializer::{ValueWriter, Versions};
+use self::resolution::{Loss, Resolver};
+use self::serializer::{OwnSchema, ValueWriter, Variant};
 use crate::codec::{Codec, not_json};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
 
 /// An Avro schema with its references.
 pub(crate) struct AvroSchema {
     pub(crate) nodes: Nodes,
 }
 
-impl AvroSchema {
-    /// Fails if the numbers of a program with this schema would mean something else in `used`, such as microseconds.
-    pub(crate) fn check_units(&self, used: &Self) -> Result<()> {
-        resolution::field_with_other_unit(&self.nodes, &used.nodes).map_or(Ok(()), |field| {
-            let text = format_args!("field `{field}` has another unit or scale in the latest version");
-            Err(Error::new(ErrorKind::Incompatible, text))
-        })
-    }
+/// What a serializer has learned about the program's enums.
+pub(crate) struct WrittenVariants(Vec<OnceLock<Variant>>);
 
+impl WrittenVariants {
+    pub(crate) fn new(own: &AvroSchema) -> Self {
+        Self(vec![OnceLock::new(); own.nodes.all.len()])
+    }
+}
+
+impl AvroSchema {
     pub(crate) fn parse(text: &str, references: &[(String, String)]) -> Result<Self> {
         Ok(Self { nodes: parser::parse(references.iter().map(|(_, text)| text.as_str()).chain([text]))? })
     }
@@ -73,22 +77,33 @@ impl AvroSchema {
 
     /// Reads data of this schema as if it had been written with `reader`.
     pub(crate) fn read_as<T: DeserializeOwned>(&self, reader: &Self, payload: &[u8]) -> Result<T> {
-        resolution::convert(&self.nodes, &reader.nodes, self.input(payload), |converted| {
-            reader.deserialize(Input::new(converted, false))
-        })
+        let mut resolver = Resolver::new(&self.nodes, &reader.nodes, Loss::Allowed);
+        reader.deserialize(Input::new(resolver.resolve(self.input(payload))?, false))
     }
 
-    /// Appends the payload for a value of a program whose own schema is `own`.
+    /// Appends the payload for a value of a program that has this schema.
+    ///
+    /// Only the program's own schema says what its types mean. So for another version, the value is written with this schema first, and
+    /// then converted by the same rules as for a reader.
     #[inline]
     pub(crate) fn write<T: Serialize + ?Sized>(
         &self,
-        own: &Self,
+        variants: &WrittenVariants,
+        latest: Option<&Self>,
         value: &T,
         out: &mut Vec<u8>,
     ) -> Result<()> {
-        let (versions, start) = (Versions { used: &self.nodes, own: &own.nodes }, out.len());
-        value.serialize(ValueWriter::new(&versions, self.nodes.root(), out))?;
-        self.finish_payload(out, start);
+        let (own, start) = (OwnSchema { nodes: &self.nodes, first_variants: &variants.0 }, out.len());
+        value.serialize(ValueWriter::new(&own, self.nodes.root(), out))?;
+        if let Some(latest) = latest {
+            let mut resolver = Resolver::new(&self.nodes, &latest.nodes, Loss::Refused);
+            let converted = resolver.resolve(Input::new(&out[start..], false));
+            out.truncate(start);
+            out.extend(
+                converted.map_err(|error| error.context("cannot convert the value to the latest version"))?,
+            );
+        }
+        latest.unwrap_or(self).finish_payload(out, start);
         Ok(())
     }
 

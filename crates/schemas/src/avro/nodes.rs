@@ -87,6 +87,10 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    pub(super) const fn unnamed(kind: Kind) -> Self {
+        Self { kind, logical: None, name: String::new(), simple_name: String::new(), aliases: Vec::new() }
+    }
+
     #[inline]
     pub(crate) fn type_of(&self) -> Type {
         match self.kind {
@@ -107,6 +111,7 @@ impl Node {
         }
     }
 
+    #[inline]
     pub(crate) fn is_named(&self) -> bool {
         matches!(self.type_of(), Type::Record | Type::Enum | Type::Fixed)
     }

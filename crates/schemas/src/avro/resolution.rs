@@ -1,81 +1,111 @@
 //! Converts data from the writer's schema to the reader's, by the rules of "Schema Resolution" in Avro's specification.
 
 use std::cell::RefCell;
-use std::collections::HashSet;
-use std::ptr;
+use std::mem;
 
-use super::binary::{Input, write_bytes, write_count, write_long};
+use super::binary::{Input, insert_counts, write_bytes, write_count, write_long};
 use super::decoder::Decoder;
 use super::json::Encoder;
-use super::matching::{best, schema_fit};
-use super::nodes::{Field, Kind, Node, Nodes};
+use super::matching::{Fit, NameFit, best, schema_fit};
+use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
 use crate::codec::{output_limit, too_large};
 use crate::error::{Error, Result};
 
 thread_local! {
     /// The buffers of the last conversion, for the next one.
-    static BUFFERS: RefCell<(Vec<u8>, Vec<usize>)> = const { RefCell::new((Vec::new(), Vec::new())) };
+    static BUFFERS: RefCell<(Vec<u8>, Vec<WrittenField>)> = const { RefCell::new((Vec::new(), Vec::new())) };
 }
 
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// Passes the converted data to `read`.
-pub(super) fn convert<T>(
-    writer: &Nodes,
-    reader: &Nodes,
-    mut input: Input<'_>,
-    read: impl FnOnce(&[u8]) -> Result<T>,
-) -> Result<T> {
-    let (mut out, mut starts) = BUFFERS.take();
-    out.clear();
-    starts.clear();
-    let mut resolver = Resolver { writer, reader, out, starts, limit: output_limit(input.rest.len()) };
-    resolver.convert(writer.root(), reader.root(), &mut input)?;
-    let value = read(&resolver.out);
-    if resolver.out.capacity() <= KEPT_BYTES_MAX {
-        BUFFERS.set((resolver.out, resolver.starts));
-    }
-    value
+/// Whether a conversion may drop a field or round a number. That is a reader's own choice, but a serializer would lose the data for everyone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Loss {
+    Allowed,
+    Refused,
 }
 
-struct Resolver<'a> {
+pub(super) struct Resolver<'a> {
     writer: &'a Nodes,
     reader: &'a Nodes,
+    loss: Loss,
     out: Vec<u8>,
-    /// Where the writer's fields start, for all open records.
-    starts: Vec<usize>,
+    /// The writer's fields of all open records, as far as they were reached.
+    fields: Vec<WrittenField>,
     limit: usize,
 }
 
-impl Resolver<'_> {
-    fn convert(&mut self, from: &Node, to: &Node, input: &mut Input<'_>) -> Result<()> {
+struct WrittenField {
+    start: usize,
+    is_used: bool,
+}
+
+impl Drop for Resolver<'_> {
+    fn drop(&mut self) {
+        if self.out.capacity() <= KEPT_BYTES_MAX {
+            BUFFERS.set((mem::take(&mut self.out), mem::take(&mut self.fields)));
+        }
+    }
+}
+
+impl<'a> Resolver<'a> {
+    pub(super) fn new(writer: &'a Nodes, reader: &'a Nodes, loss: Loss) -> Self {
+        let (out, fields) = BUFFERS.take();
+        Self { writer, reader, loss, out, fields, limit: 0 }
+    }
+
+    /// Returns the converted data.
+    pub(super) fn resolve(&mut self, mut input: Input<'_>) -> Result<&[u8]> {
+        self.out.clear();
+        self.fields.clear();
+        self.limit = output_limit(input.rest.len());
+        self.convert(self.writer.root(), self.reader.root(), &mut input)?;
+        Ok(&self.out)
+    }
+
+    /// Continues with the branches if the types are unions. Fails if they do not match.
+    fn match_types(
+        &mut self,
+        mut from: &'a Node,
+        mut to: &'a Node,
+        input: &mut Input<'_>,
+    ) -> Result<(&'a Node, &'a Node)> {
+        let (writer, reader, mut siblings) = (self.writer, self.reader, &[][..]);
+        if let Kind::Union(branches) = &from.kind {
+            (from, siblings) = (&writer[*input.choice(branches)?.1], branches);
+        }
+        if let Kind::Union(branches) = &to.kind {
+            let fits = branches.iter().map(|id| schema_fit(from, &reader[*id])).enumerate();
+            let index = best(&from.name, fits)?.ok_or_else(|| mismatch(from, to))?;
+            write_count(index, &mut self.out);
+            to = &reader[branches[index]];
+        }
+        let also_matches = |id: &&NodeId| schema_fit(&writer[**id], to).is_some();
+        match schema_fit(from, to) {
+            None => Err(mismatch(from, to)),
+            // A namespace may change, unless it is all that tells two branches apart, as in `[orders.Deleted, users.Deleted]`.
+            Some(Fit::TypeName(NameFit::Simple)) if siblings.iter().filter(also_matches).count() > 1 => {
+                Err(mismatch(from, to).context("the name has more than one match"))
+            }
+            Some(Fit::Promotion(_)) if self.loss == Loss::Refused && !is_exact(from, to, *input)? => {
+                Err(mismatch(from, to))
+            }
+            // Another unit or scale would change the value in silence.
+            _ if has_other_unit(from, to) => Err(mismatch(from, to)),
+            _ => Ok((from, to)),
+        }
+    }
+
+    fn convert(&mut self, from: &'a Node, to: &'a Node, input: &mut Input<'_>) -> Result<()> {
+        let is_same = from.type_of() == to.type_of() && from.logical == to.logical;
+        let has_names = from.is_named() || from.type_of() == Type::Union;
+        let (from, to) = if is_same && !has_names { (from, to) } else { self.match_types(from, to, input)? };
         let (writer, reader, out) = (self.writer, self.reader, &mut self.out);
         if out.len() > self.limit {
             return Err(too_large());
         }
-        let mismatch = || {
-            let [from, to] = [from, to].map(|node| match node.logical {
-                Some(logical) => format!("{} ({logical:?})", node.name),
-                None => node.name.clone(),
-            });
-            Error::invalid_record(format_args!("the writer has {from}, which the reader's {to} cannot read"))
-        };
         match (&from.kind, &to.kind) {
-            (Kind::Union(branches), _) => {
-                return self.convert(&writer[*input.choice(branches)?.1], to, input);
-            }
-            (_, Kind::Union(branches)) => {
-                let fits = branches.iter().map(|id| schema_fit(from, &reader[*id])).enumerate();
-                let index = best(&from.name, fits)?.ok_or_else(mismatch)?;
-                write_count(index, out);
-                return self.convert(from, &reader[branches[index]], input);
-            }
-            (Kind::Fixed(from), Kind::Fixed(to)) if from != to => return Err(mismatch()),
-            _ if schema_fit(from, to).is_none() => return Err(mismatch()),
-            // Another unit or scale would change the value in silence.
-            _ if has_other_unit(from, to) => {
-                return Err(mismatch());
-            }
+            (Kind::Fixed(size), Kind::Fixed(other)) if size != other => return Err(mismatch(from, to)),
             (Kind::Int | Kind::Long, Kind::Float) => out.extend((input.long()? as f32).to_le_bytes()),
             (Kind::Int | Kind::Long, Kind::Double) => out.extend((input.long()? as f64).to_le_bytes()),
             (Kind::Int | Kind::Long, _) => write_long(input.long()?, out),
@@ -92,15 +122,17 @@ impl Resolver<'_> {
                 write_count(find(symbol).or_else(|| find(default.as_ref()?)).ok_or_else(unknown)?, out);
             }
             (Kind::Array(from_item), Kind::Array(to_item)) | (Kind::Map(from_item), Kind::Map(to_item)) => {
+                let (start, mut count) = (out.len(), 0);
                 input.items(|input, index| {
-                    write_count(1, &mut self.out);
+                    count += 1;
                     if matches!(from.kind, Kind::Map(_)) {
                         write_bytes(input.bytes()?, &mut self.out);
                     }
                     self.convert(&writer[*from_item], &reader[*to_item], input)
                         .map_err(|error| error.in_item(index))
                 })?;
-                self.out.push(0);
+                insert_counts(&[count], start, &mut self.out);
+                self.out.extend((count > 0).then_some(0));
             }
             (Kind::Record(from), Kind::Record(to)) => {
                 input.nested(from.len(), |input| self.convert_record(from, to, input))?;
@@ -110,16 +142,22 @@ impl Resolver<'_> {
         Ok(())
     }
 
-    /// The reader's order of fields can differ. So a first pass finds the writer's fields, and checks them against the limits.
+    /// The fields are converted in one pass as far as both schemas have the same ones. After that the reader's order can differ, so a
+    /// first pass finds the writer's remaining fields, and checks them against the limits.
     fn convert_record(&mut self, from: &[Field], to: &[Field], input: &mut Input<'_>) -> Result<()> {
-        let (writer, reader, record, first) = (self.writer, self.reader, *input, self.starts.len());
-        for field in from {
-            self.starts.push(record.rest.len() - input.rest.len());
-            Decoder::new(writer, &writer[field.node], input)
-                .skip()
-                .map_err(|error| error.in_field(&field.name))?;
+        let (writer, reader, record, first) = (self.writer, self.reader, *input, self.fields.len());
+        let common = from.iter().zip(to).take_while(|(from, to)| from.name == to.name).count();
+        for (index, field) in from.iter().enumerate() {
+            self.fields
+                .push(WrittenField { start: record.rest.len() - input.rest.len(), is_used: index < common });
+            let result = if index < common {
+                self.convert(&writer[field.node], &reader[to[index].node], input)
+            } else {
+                Decoder::new(writer, &writer[field.node], input).skip()
+            };
+            result.map_err(|error| error.in_field(&field.name))?;
         }
-        for (position, field) in to.iter().enumerate() {
+        for (position, field) in to.iter().enumerate().skip(common) {
             let find = |name: &String| match from.get(position) {
                 Some(written) if written.name == *name => Some(position),
                 _ => from.iter().position(|written| written.name == *name),
@@ -128,7 +166,8 @@ impl Resolver<'_> {
                 match (find(&field.name).or_else(|| field.aliases.iter().find_map(find)), &field.default) {
                     (Some(index), _) => {
                         let mut input = record;
-                        input.rest = &record.rest[self.starts[first + index]..];
+                        input.rest = &record.rest[self.fields[first + index].start..];
+                        self.fields[first + index].is_used = true;
                         self.convert(&writer[from[index].node], &reader[field.node], &mut input)
                     }
                     (None, Some(_)) if self.out.len() > self.limit => Err(too_large()),
@@ -143,8 +182,12 @@ impl Resolver<'_> {
                 };
             result.map_err(|error| error.in_field(&field.name))?;
         }
-        self.starts.truncate(first);
-        Ok(())
+        match self.fields.drain(first..).position(|field| !field.is_used) {
+            Some(index) if self.loss == Loss::Refused => {
+                Err(Error::invalid_record("the schema has no such field").in_field(&from[index].name))
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -152,30 +195,23 @@ fn has_other_unit(from: &Node, to: &Node) -> bool {
     from.logical.zip(to.logical).is_some_and(|(from, to)| !from.has_meaning_of(to))
 }
 
-/// Returns a field of `own` whose numbers would have another unit or scale in `used`.
-pub(super) fn field_with_other_unit<'a>(own: &'a Nodes, used: &Nodes) -> Option<&'a str> {
-    let (mut open, mut seen) = (vec![(".", own.root(), used.root())], HashSet::new());
-    while let Some((name, from, to)) = open.pop() {
-        match (&from.kind, &to.kind) {
-            _ if !seen.insert((ptr::from_ref(from), ptr::from_ref(to))) => {}
-            _ if has_other_unit(from, to) => return Some(name),
-            (Kind::Union(_), _) | (_, Kind::Union(_)) => {
-                for from in own.branches(from) {
-                    let to = best(&name, used.branches(to).map(|to| (to, schema_fit(from, to))));
-                    open.extend(to.ok().flatten().map(|to| (name, from, to)));
-                }
-            }
-            (Kind::Array(from), Kind::Array(to)) | (Kind::Map(from), Kind::Map(to)) => {
-                open.push((name, &own[*from], &used[*to]));
-            }
-            (Kind::Record(own_fields), Kind::Record(fields)) => {
-                for Field { name, node, .. } in own_fields {
-                    let to = Field::position(fields, name).map(|index| &used[fields[index].node]);
-                    open.extend(to.map(|to| (name.as_str(), &own[*node], to)));
-                }
-            }
-            _ => {}
+/// Whether the promotion of the value at `input` keeps it. The text "1.50" is not the bytes of that decimal.
+fn is_exact(from: &Node, to: &Node, mut input: Input<'_>) -> Result<bool> {
+    match (&from.kind, &to.kind) {
+        (Kind::Int | Kind::Long, Kind::Float) => {
+            input.long().map(|number| number as f32 as i128 == i128::from(number))
         }
+        (Kind::Long, Kind::Double) => input.long().map(|number| number as f64 as i128 == i128::from(number)),
+        (Kind::Bytes | Kind::String, _) => input.string().map(|_| from.logical == to.logical),
+        _ => Ok(true),
     }
-    None
+}
+
+#[cold]
+fn mismatch(from: &Node, to: &Node) -> Error {
+    let [from, to] = [from, to].map(|node| match node.logical {
+        Some(logical) => format!("{} ({logical:?})", node.name),
+        None => node.name.clone(),
+    });
+    Error::invalid_record(format_args!("the writer has {from}, which the reader's {to} cannot read"))
 }

@@ -1,58 +1,102 @@
-//! [`ValueWriter`]: writes serde types as Avro.
+//! [`ValueWriter`]: writes serde types as Avro, with the program's own schema.
+
+use std::ptr;
+use std::sync::OnceLock;
 
 use serde::ser::{self, Serialize, Serializer};
 
-use super::binary::{Input, write_bytes, write_count, write_long};
+use super::binary::{Input, insert_counts, write_bytes, write_count, write_long};
 use super::json::Encoder;
-use super::matching::{RustType, schema_fit};
+use super::matching::RustType;
 use super::nodes::{Field, Kind, Node, Nodes, Type};
 use crate::error::{Error, Result};
 
 /// The type of the keys of a map.
-static KEY: Node = Node {
-    kind: Kind::String,
-    logical: None,
-    name: String::new(),
-    simple_name: String::new(),
-    aliases: Vec::new(),
-};
+static KEY: Node = Node::unnamed(Kind::String);
+/// The type of the items of a Rust array or sequence that is written as bytes.
+static BYTE: Node = Node::unnamed(Kind::Fixed(1));
 
-/// The schema of the data, and that of the program. They differ with `use.latest.version`.
-pub(super) struct Versions<'a> {
-    pub(super) used: &'a Nodes,
-    pub(super) own: &'a Nodes,
+/// The names of a Rust enum and of one of its variants.
+pub(super) type Variant = (Name, Name);
+
+pub(super) struct OwnSchema<'a> {
+    pub(super) nodes: &'a Nodes,
+    /// For each node, the first variant that was written as this type.
+    pub(super) first_variants: &'a [OnceLock<Variant>],
+}
+
+impl OwnSchema<'_> {
+    /// Fails if another variant of the same enum was written as this type before.
+    ///
+    /// `Cents(i64)` and `Points(i64)` both match `long`, and no reader could tell them apart. Serde shows a serializer only the variant
+    /// at hand, so the conflict cannot be seen until the second one arrives.
+    fn check_only_variant(&self, node: &Node, (rust_enum, variant): Variant) -> Result<()> {
+        let Some(index) = self.nodes.all.element_offset(node) else { return Ok(()) };
+        let (first_enum, first) = *self.first_variants[index].get_or_init(|| (rust_enum, variant));
+        if first != variant && first_enum == rust_enum {
+            return Err(Error::invalid_record(format_args!(
+                "the Rust variants {first} and {variant} both match {}: give each a branch of its own",
+                node.name
+            )));
+        }
+        Ok(())
+    }
 }
 
 pub(super) struct ValueWriter<'a> {
-    versions: &'a Versions<'a>,
+    schema: &'a OwnSchema<'a>,
     node: &'a Node,
     out: &'a mut Vec<u8>,
     /// The variant that contains the value. The branch is selected later, when the type of the value is known too.
-    variant: Option<&'static str>,
+    variant: Option<Variant>,
+    is_in_some: bool,
 }
 
 impl<'a> ValueWriter<'a> {
     #[inline]
-    pub(super) fn new(versions: &'a Versions<'a>, node: &'a Node, out: &'a mut Vec<u8>) -> Self {
-        Self { versions, node, out, variant: None }
+    pub(super) fn new(schema: &'a OwnSchema<'a>, node: &'a Node, out: &'a mut Vec<u8>) -> Self {
+        Self { schema, node, out, variant: None, is_in_some: false }
+    }
+
+    #[inline]
+    fn in_variant(self, rust_enum: Name, variant: Name) -> Result<Self> {
+        match self.variant {
+            None => Ok(Self { variant: Some((rust_enum, variant)), ..self }),
+            Some((_, outer)) => Err(Error::invalid_record(format_args!(
+                "the Rust variant {outer} contains the variant {variant}, but Avro has no union within a union"
+            ))),
+        }
+    }
+
+    #[inline]
+    fn rust_type(&self, avro: Option<Type>, name: Name) -> RustType {
+        RustType { variant: self.variant.map(|(_, variant)| variant), name: Some(name), avro }
     }
 
     /// Returns the type to write. In a union, it selects the branch and writes its index.
     #[inline]
-    fn select(&mut self, avro: Type, name: &'static str) -> Result<&'a Kind> {
-        let has_choice = self.variant.is_some() || matches!(self.node.kind, Kind::Union(_));
-        if has_choice
-            && !self.enter(RustType { variant: self.variant, name: Some(name), avro: Some(avro) })?
-        {
-            return Err(self.mismatch(name));
+    fn select(&mut self, avro: Type, name: Name) -> Result<&'a Kind> {
+        if self.variant.is_some() || matches!(self.node.kind, Kind::Union(_)) {
+            self.enter(Some(avro), name)?;
         }
         Ok(&self.node.kind)
     }
 
-    /// Returns whether the type, or one of its branches, matches.
-    fn enter(&mut self, rust: RustType) -> Result<bool> {
-        let Kind::Union(branches) = &self.node.kind else { return Ok(rust.write_fit(self.node).is_some()) };
-        let Some((index, node)) = rust.find_branch(self.versions.used, branches)? else { return Ok(false) };
+    fn enter(&mut self, avro: Option<Type>, name: Name) -> Result<()> {
+        let rust = self.rust_type(avro, name);
+        if !self.enter_branch(&rust)? && rust.write_fit(self.node).is_none() {
+            return Err(self.mismatch(name));
+        }
+        let Some(variant) = self.variant else { return Ok(()) };
+        rust.check_variant(self.node)?;
+        self.schema.check_only_variant(self.node, variant)
+    }
+
+    /// Returns whether the type is a union with a branch that matches.
+    #[inline]
+    fn enter_branch(&mut self, rust: &RustType) -> Result<bool> {
+        let Kind::Union(branches) = &self.node.kind else { return Ok(false) };
+        let Some((index, node)) = rust.find_branch(self.schema.nodes, branches)? else { return Ok(false) };
         write_count(index, self.out);
         self.node = node;
         Ok(true)
@@ -60,8 +104,8 @@ impl<'a> ValueWriter<'a> {
 
     #[cold]
     fn mismatch(&self, name: &'static str) -> Error {
-        let rust = RustType { variant: self.variant, name: Some(name), avro: None };
-        let names = Vec::from_iter(self.versions.used.branches(self.node).map(|node| node.name.as_str()));
+        let rust = self.rust_type(None, name);
+        let names = Vec::from_iter(self.schema.nodes.branches(self.node).map(|node| node.name.as_str()));
         Error::invalid_record(format_args!(
             "{rust} does not fit the schema, which has {}",
             names.join(" or ")
@@ -75,29 +119,20 @@ impl<'a> ValueWriter<'a> {
             Kind::Long if i64::try_from(number).is_ok() => write_long(number as i64, self.out),
             Kind::Float if number as f32 as i128 == number => self.out.extend((number as f32).to_le_bytes()),
             Kind::Double if number as f64 as i128 == number => self.out.extend((number as f64).to_le_bytes()),
+            _ if ptr::eq(self.node, &raw const BYTE) => {
+                let too_large = |_| Error::invalid_record(format_args!("{number} does not fit into a byte"));
+                self.out.push(number.try_into().map_err(too_large)?);
+            }
             _ => return Err(self.mismatch(name)),
         }
         Ok(())
     }
 
-    /// The default of an enum replaces a symbol that a later version has removed. It must not hide a misspelled variant, so the
-    /// program's own schema must have the symbol.
     fn write_symbol(mut self, name: &'static str, symbol: &str) -> Result<()> {
-        let Kind::Enum { symbols, default } = self.select(Type::Enum, name)? else {
+        let Kind::Enum { symbols, .. } = self.select(Type::Enum, name)? else {
             return Err(self.mismatch(name));
         };
-        let has_symbol = |own: &Node| match &own.kind {
-            Kind::Enum { symbols, .. } => {
-                schema_fit(own, self.node).is_some() && symbols.iter().any(|own| own == symbol)
-            }
-            _ => false,
-        };
-        let index = match symbols.iter().position(|known| known == symbol) {
-            None if self.versions.own.all.iter().any(has_symbol) => {
-                symbols.iter().position(|known| Some(known) == default.as_ref())
-            }
-            index => index,
-        };
+        let index = symbols.iter().position(|known| known == symbol);
         let unknown = || Error::invalid_record(format_args!("the enum {} lacks `{symbol}`", self.node.name));
         write_count(index.ok_or_else(unknown)?, self.out);
         Ok(())
@@ -107,13 +142,16 @@ impl<'a> ValueWriter<'a> {
     fn begin(mut self, avro: Type, name: &'static str) -> Result<Members<'a>> {
         let (fields, item) = match (self.select(avro, name)?, avro) {
             (Kind::Record(fields), Type::Record | Type::Map) => (&fields[..], None),
+            (Kind::Record(fields), Type::Array) if name == TUPLE => (&fields[..], None),
+            (Kind::Bytes | Kind::Fixed(_), Type::Array) => (&[][..], Some(&BYTE)),
             (Kind::Array(item), Type::Array) | (Kind::Map(item), Type::Map) => {
-                (&[][..], Some(&self.versions.used[*item]))
+                (&[][..], Some(&self.schema.nodes[*item]))
             }
             _ => return Err(self.mismatch(name)),
         };
         Ok(Members {
-            versions: self.versions,
+            schema: self.schema,
+            node: self.node,
             start: self.out.len(),
             out: self.out,
             fields,
@@ -135,6 +173,8 @@ macro_rules! write_integers {
 
 /// The name of a Rust type, variant or field.
 type Name = &'static str;
+/// Serde does not tell a tuple from an array with a fixed length.
+const TUPLE: Name = "tuple or array";
 
 impl<'a> Serializer for ValueWriter<'a> {
     type Ok = ();
@@ -192,32 +232,35 @@ impl<'a> Serializer for ValueWriter<'a> {
 
     fn serialize_bytes(mut self, bytes: &[u8]) -> Result<()> {
         match self.select(Type::Bytes, "bytes")? {
-            // Java cannot read a decimal without bytes.
-            Kind::Bytes if !bytes.is_empty() || self.node.logical.is_none() => write_bytes(bytes, self.out),
+            Kind::Bytes => write_bytes(bytes, self.out),
             Kind::String if str::from_utf8(bytes).is_ok() => write_bytes(bytes, self.out),
-            Kind::Fixed(size) if *size == bytes.len() => self.out.extend(bytes),
-            _ => return Err(self.mismatch("bytes").context(format_args!("{} bytes", bytes.len()))),
+            Kind::Fixed(_) => self.out.extend(bytes),
+            _ => return Err(self.mismatch("bytes")),
         }
-        Ok(())
+        check_length(self.node, bytes.len())
     }
 
     fn serialize_none(mut self) -> Result<()> {
         let Kind::Null = self.select(Type::Null, "None")? else { return Err(self.mismatch("None")) };
+        if self.is_in_some {
+            return Err(Error::invalid_record("a null within `Some` would be read as `None`"));
+        }
         Ok(())
     }
 
-    /// A union of null and one other type leaves no choice, so a struct in it needs no particular name.
+    /// A union of null and one other type leaves no choice, so `Some(1u32)` fits an `int` there. A name must still match.
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Result<()> {
-        let nodes = self.versions.used;
+        let nodes = self.schema.nodes;
         if let Kind::Union(branches) = &self.node.kind
             && branches.len() == 2
             && let Some(null) = branches.iter().position(|id| matches!(nodes[*id].kind, Kind::Null))
+            && !matches!(nodes[branches[1 - null]].kind, Kind::Record(_) | Kind::Enum { .. })
         {
             write_count(1 - null, self.out);
             self.node = &nodes[branches[1 - null]];
         }
-        value.serialize(self)
+        value.serialize(Self { is_in_some: true, ..self })
     }
 
     fn serialize_unit(self) -> Result<()> {
@@ -230,20 +273,26 @@ impl<'a> Serializer for ValueWriter<'a> {
 
     /// A unit variant is a symbol, unless it has the name of null or of a record, and the schema has no enum for its type.
     fn serialize_unit_variant(mut self, name: Name, _: u32, variant: Name) -> Result<()> {
-        let as_enum = RustType { variant: self.variant, name: Some(name), avro: Some(Type::Enum) };
+        let as_enum = self.rust_type(Some(Type::Enum), name);
         let is_its_enum = |node: &Node| node.type_of() == Type::Enum && as_enum.write_fit(node).is_some();
-        if self.node.type_of() == Type::Enum || self.versions.used.branches(self.node).any(is_its_enum) {
+        if self.node.type_of() == Type::Enum || self.schema.nodes.branches(self.node).any(is_its_enum) {
             return self.write_symbol(name, variant);
         }
-        self.variant = Some(variant);
-        if !self.enter(RustType { variant: self.variant, ..RustType::default() })? {
-            return Err(self.mismatch(name));
+        self = self.in_variant(name, variant)?;
+        self.enter(None, name)?;
+        if self.node.type_of() == Type::Null {
+            self.serialize_none()
+        } else {
+            self.serialize_unit_struct(variant)
         }
-        if self.node.type_of() == Type::Null { Ok(()) } else { self.serialize_unit_struct(variant) }
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: Name, value: &T) -> Result<()> {
-        if !self.versions.used.branches(self.node).any(|node| node.is_newtype(name)) {
+    /// A newtype stands for its content, unless a branch has its name: `Refunded(Paid)` is not for `Paid` in `[Paid, Refunded]`.
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(mut self, name: Name, value: &T) -> Result<()> {
+        if !self.schema.nodes.branches(self.node).any(|node| node.is_newtype(name)) {
+            if self.variant.is_none() {
+                self.enter_branch(&RustType::with_name_only(name))?;
+            }
             return value.serialize(self);
         }
         let mut record = self.begin(Type::Record, name)?;
@@ -253,12 +302,12 @@ impl<'a> Serializer for ValueWriter<'a> {
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        _: Name,
+        name: Name,
         _: u32,
         variant: Name,
         value: &T,
     ) -> Result<()> {
-        value.serialize(Self { variant: Some(variant), ..self })
+        value.serialize(self.in_variant(name, variant)?)
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Members<'a>> {
@@ -266,15 +315,15 @@ impl<'a> Serializer for ValueWriter<'a> {
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Members<'a>> {
-        self.begin(Type::Record, "tuple")
+        self.begin(Type::Array, TUPLE)
     }
 
     fn serialize_tuple_struct(self, name: Name, _: usize) -> Result<Members<'a>> {
         self.begin(Type::Record, name)
     }
 
-    fn serialize_tuple_variant(self, _: Name, _: u32, variant: Name, _: usize) -> Result<Members<'a>> {
-        Self { variant: Some(variant), ..self }.begin(Type::Record, variant)
+    fn serialize_tuple_variant(self, name: Name, _: u32, variant: Name, _: usize) -> Result<Members<'a>> {
+        self.in_variant(name, variant)?.begin(Type::Record, variant)
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Members<'a>> {
@@ -286,13 +335,13 @@ impl<'a> Serializer for ValueWriter<'a> {
         self.begin(Type::Record, name)
     }
 
-    fn serialize_struct_variant(self, _: Name, _: u32, variant: Name, _: usize) -> Result<Members<'a>> {
-        Self { variant: Some(variant), ..self }.begin(Type::Record, variant)
+    fn serialize_struct_variant(self, name: Name, _: u32, variant: Name, _: usize) -> Result<Members<'a>> {
+        self.in_variant(name, variant)?.begin(Type::Record, variant)
     }
 
     /// Types such as `Uuid` choose between text and bytes with this.
     fn is_human_readable(&self) -> bool {
-        self.versions.used.branches(self.node).any(|node| node.type_of() == Type::String)
+        self.schema.nodes.branches(self.node).any(|node| node.type_of() == Type::String)
     }
 }
 
@@ -301,7 +350,8 @@ impl<'a> Serializer for ValueWriter<'a> {
 /// A struct can have its fields in another order than the schema. From the first field that comes too early, the fields are parked at
 /// the end of the output, each after its index and its length, and `finish` puts them in order. That needs no second buffer.
 pub(super) struct Members<'a> {
-    versions: &'a Versions<'a>,
+    schema: &'a OwnSchema<'a>,
+    node: &'a Node,
     out: &'a mut Vec<u8>,
     fields: &'a [Field],
     /// The type of the items. `None` for a record.
@@ -332,7 +382,7 @@ impl Members<'_> {
     #[inline]
     fn write_field<T: Serialize + ?Sized>(&mut self, index: usize, value: &T) -> Result<()> {
         let (field, start) = (self.fields.get(index).ok_or_else(too_many_fields)?, self.out.len());
-        let writer = ValueWriter::new(self.versions, &self.versions.used[field.node], self.out);
+        let writer = ValueWriter::new(self.schema, &self.schema.nodes[field.node], self.out);
         value.serialize(writer).map_err(|error| error.in_field(&field.name))?;
         if index == self.count && start == self.start {
             (self.count, self.start) = (index + 1, self.out.len());
@@ -346,24 +396,27 @@ impl Members<'_> {
         let Some(item) = self.item else { return self.write_field(self.count, value) };
         self.count += 1;
         value
-            .serialize(ValueWriter::new(self.versions, item, self.out))
+            .serialize(ValueWriter::new(self.schema, item, self.out))
             .map_err(|error| error.in_item(self.count - 1))
     }
 
     #[inline]
     fn finish(self) -> Result<()> {
-        if self.item.is_some() {
-            insert_counts(&[self.count], self.start, self.out);
-            self.out.extend((self.count > 0).then_some(0));
-        } else if self.count < self.fields.len() || self.start < self.out.len() {
-            return self.write_remaining_fields();
+        match self.node.kind {
+            Kind::Record(_) if self.count == self.fields.len() && self.start == self.out.len() => Ok(()),
+            Kind::Record(_) => self.write_remaining_fields(),
+            Kind::Fixed(_) => check_length(self.node, self.count),
+            _ => {
+                insert_counts(&[self.count], self.start, self.out);
+                self.out.extend((self.count > 0 && self.node.type_of() != Type::Bytes).then_some(0));
+                check_length(self.node, self.count)
+            }
         }
-        Ok(())
     }
 
     /// Each remaining field is a parked one, or gets its default.
     fn write_remaining_fields(self) -> Result<()> {
-        let (nodes, end, mut used_bytes) = (self.versions.used, self.out.len(), 0);
+        let (nodes, end, mut used_bytes) = (self.schema.nodes, self.out.len(), 0);
         'fields: for (index, field) in self.fields.iter().enumerate().skip(self.count) {
             let mut parked = Input::new(&self.out[self.start..end], false);
             while let left @ 1.. = parked.rest.len() {
@@ -388,12 +441,17 @@ fn too_many_fields() -> Error {
     Error::invalid_record("the Rust type has more fields than the record, or two values for one field")
 }
 
-fn insert_counts(counts: &[usize], at: usize, out: &mut Vec<u8>) {
-    let length = out.len() - at;
-    for count in counts {
-        write_count(*count, out);
+fn check_length(node: &Node, length: usize) -> Result<()> {
+    let fits = match node.kind {
+        Kind::Fixed(size) => length == size,
+        // Java cannot read a decimal without bytes.
+        _ => length > 0 || node.logical.is_none(),
+    };
+    if fits {
+        Ok(())
+    } else {
+        Err(Error::invalid_record(format_args!("{length} bytes do not fit {}", node.name)))
     }
-    out[at..].rotate_left(length);
 }
 
 macro_rules! write_members {
@@ -430,7 +488,7 @@ impl ser::SerializeMap for Members<'_> {
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<()> {
         let start = self.out.len();
-        key.serialize(ValueWriter::new(self.versions, &KEY, self.out))
+        key.serialize(ValueWriter::new(self.schema, &KEY, self.out))
             .map_err(|_| Error::invalid_record("the keys of a map must be strings"))?;
         if self.item.is_none() {
             self.keyed_field = self.find_field(Input::new(&self.out[start..], false).string()?)?;

@@ -139,6 +139,19 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         self.note(Type::Record, Some(name))
     }
 
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value> {
+        self.note(Type::Array, None)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: usize,
+        _: V,
+    ) -> Result<V::Value> {
+        self.note(Type::Record, Some(name))
+    }
+
     fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, _: V) -> Result<V::Value> {
         self.note(Type::Record, Some(name))
     }
@@ -151,5 +164,5 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         visitor.visit_newtype_struct(self)
     }
 
-    forward_to_deserialize_any! { i128 u128 option tuple tuple_struct identifier ignored_any }
+    forward_to_deserialize_any! { i128 u128 option identifier ignored_any }
 }

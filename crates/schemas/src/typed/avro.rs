@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::readers::{ReadState, Readers, deserializer_methods};
 use super::writers::{WriteState, Writers};
+use crate::avro::WrittenVariants;
 use crate::error::Result;
 use crate::parsed::ParsedSchema;
 use crate::registry::SchemaRegistry;
@@ -16,16 +17,18 @@ use crate::wire::Framed;
 
 struct AvroWriter {
     own: ParsedSchema,
-    /// The latest version with `use.latest.version`, and else the same as `own`.
-    used: ParsedSchema,
+    variants: WrittenVariants,
+    /// The version of `use.latest.version`. `None` if the data needs no conversion.
+    latest: Option<ParsedSchema>,
 }
 
 impl WriteState for AvroWriter {
     const FORMAT: Format = Format::Avro;
 
     fn prepare(own: &ParsedSchema, used: &ParsedSchema, _: Option<&str>, _: &SchemaRegistry) -> Result<Self> {
-        own.expect_avro()?.check_units(used.expect_avro()?)?;
-        Ok(Self { own: own.clone(), used: used.clone() })
+        let schema = own.expect_avro()?;
+        let latest = (!schema.is_same(used.expect_avro()?)).then(|| used.clone());
+        Ok(Self { own: own.clone(), variants: WrittenVariants::new(schema), latest })
     }
 }
 
@@ -55,7 +58,8 @@ impl<T: Serialize + Sync + ?Sized> Serializer<T> for AvroSerializer {
         out: &mut Serialized,
     ) -> impl Future<Output = Result<(), BoxError>> + Send {
         self.0.serialize(topic, part, out, move |writer, out| {
-            writer.used.expect_avro()?.write(writer.own.expect_avro()?, value, out)
+            let latest = writer.latest.as_ref().map(ParsedSchema::expect_avro).transpose()?;
+            writer.own.expect_avro()?.write(&writer.variants, latest, value, out)
         })
     }
 }

@@ -78,7 +78,7 @@ fn schemas_13_failure_is_not_read_as_a_payment() -> TestResult {
     }
     let writer = json!(["Created", "Failed", "Paid"].map(event));
     assert_error(read::<Event>(&writer, &[2, 2]), "unknown variant `Failed`");
-    assert_error(read::<Option<Paid>>(&writer, &[2, 2]), "the data is Failed");
+    assert_error(read::<Option<Paid>>(&writer, &[2, 2]), "Failed does not match");
     assert_eq!(read::<Option<Paid>>(&writer, &[4, 2])?, Some(Paid { id: 1 }));
     assert_eq!(read::<PaidOrOther>(&writer, &[2, 2])?, PaidOrOther::Other);
     Ok(())
@@ -94,10 +94,10 @@ async fn schemas_13_each_branch_is_found_at_each_position() -> TestResult {
         Text(String),
         List(Vec<bool>),
         Table(BTreeMap<String, i32>),
-        Payment(Paid),
+        Paid(Paid),
         Refunded(Paid),
         Renamed { id: i32 },
-        Status(State),
+        State(State),
         Ping,
     }
     let mut renamed = event("shop.NewName");
@@ -114,10 +114,10 @@ async fn schemas_13_each_branch_is_found_at_each_position() -> TestResult {
             Some(Any::Table([("a".into(), 1)].into())),
             b"\x02\x02a\x02\0",
         ),
-        (event("shop.Paid"), Some(Any::Payment(Paid { id: 1 })), b"\x02"),
+        (event("shop.Paid"), Some(Any::Paid(Paid { id: 1 })), b"\x02"),
         (event("shop.Refunded"), Some(Any::Refunded(Paid { id: 1 })), b"\x02"),
         (renamed, Some(Any::Renamed { id: 1 }), b"\x02"),
-        (states(&["Open", "Unknown"]), Some(Any::Status(State::Open)), b"\0"),
+        (states(&["Open", "Unknown"]), Some(Any::State(State::Open)), b"\0"),
         (json!({"type": "record", "name": "Ping", "fields": []}), Some(Any::Ping), b""),
     ];
     for _ in 0..cases.len() {
@@ -172,7 +172,7 @@ async fn schemas_13_fields_are_written_by_name_in_each_order() -> TestResult {
     let fields: [(Value, &[u8]); 4] = [
         (json!({"name": "a", "type": "long"}), &[2]),
         (json!({"name": "b", "type": {"type": "array", "items": "int"}}), &[2, 4, 0]),
-        (json!({"name": "new", "aliases": ["old"], "type": ["null", event("Other")]}), &[2, 6]),
+        (json!({"name": "new", "aliases": ["old"], "type": ["null", event("Paid")]}), &[2, 6]),
         (json!({"name": "added", "type": "int", "default": 4}), &[8]),
     ];
     let row = Row { a: 1, b: vec![2], old: Some(Paid { id: 3 }) };
@@ -189,6 +189,187 @@ async fn schemas_13_fields_are_written_by_name_in_each_order() -> TestResult {
         );
         assert_error(write(&serializer, &json!({"a": 1, "new": null})).await, "field `b`: it is missing");
     }
+    Ok(())
+}
+
+async fn write_with<T: Serialize + Sync>(schema: &Value, value: &T) -> Result<Vec<u8>, BoxError> {
+    write(&serializer(schema, schema)?, value).await
+}
+
+/// Tries all unions of these branches as the program's schema, as the latest version, and as the schema of a record.
+#[tokio::test]
+async fn schemas_13_event_has_the_branch_of_its_name_or_none() -> TestResult {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct OrderPaid {
+        id: i32,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Refunded(OrderPaid);
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Change {
+        Paid(OrderPaid),
+        Refunded(OrderPaid),
+    }
+    async fn check<T: Serialize + DeserializeOwned + PartialEq + Sync>(name: &str, value: T) -> TestResult {
+        const NAMES: [&str; 4] = ["null", "Failed", "OrderPaid", "Refunded"];
+        let union = |names: &[&str]| {
+            Value::from_iter(names.iter().map(|name| if *name == "null" { json!(name) } else { event(name) }))
+        };
+        for subset in 1..16 {
+            let names =
+                Vec::from_iter((0..4).rev().filter(|bit| subset >> bit & 1 == 1).map(|bit| NAMES[bit]));
+            let expected =
+                names.iter().position(|other| *other == name).map(|index| vec![2 * index as u8, 2]);
+            for own in [&names[..], &NAMES] {
+                let written = write(&serializer(&union(own), &union(&names))?, &value).await;
+                assert_eq!(written.ok(), expected, "{name} from {own:?} to {names:?}");
+            }
+            for (index, branch) in names.iter().enumerate() {
+                let is_read =
+                    read::<T>(&union(&names), &[2 * index as u8, 2]).is_ok_and(|read| read == value);
+                assert_eq!(is_read, *branch == name, "{branch} of {names:?} as {name}");
+            }
+        }
+        Ok(())
+    }
+    check("Refunded", Change::Refunded(OrderPaid { id: 1 })).await?;
+    check("OrderPaid", Change::Paid(OrderPaid { id: 1 })).await?;
+    check("OrderPaid", Some(OrderPaid { id: 1 })).await?;
+    let (both, refund) = (json!(["OrderPaid", "Refunded"].map(event)), Refunded(OrderPaid { id: 1 }));
+    assert_error(read::<Refunded>(&both, &[0, 2]), "OrderPaid does not match");
+    let mut longer = both;
+    longer[1]["fields"] =
+        json!([{"name": "id", "type": "int"}, {"name": "fee", "type": "int", "default": 0}]);
+    assert_eq!(write_with(&longer, &refund).await?, [2, 2, 0]);
+    assert_eq!(read::<Refunded>(&longer, &[2, 2, 0])?, refund);
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_13_two_rust_values_never_get_the_same_bytes() -> TestResult {
+    #[derive(Serialize)]
+    enum Amount {
+        Cents(i64),
+        Points(i64),
+        Null,
+    }
+    #[derive(Serialize)]
+    enum Entry {
+        Debit(Amount),
+        Undo(Event),
+    }
+    let union = json!(["null", "long", event("Created")]);
+    let amounts = serializer(&union, &union)?;
+    assert_eq!(write(&amounts, &Amount::Cents(1)).await?, [2, 2]);
+    assert_error(write(&amounts, &Amount::Points(1)).await, "Cents and Points both match");
+    for entry in
+        [Entry::Debit(Amount::Cents(1)), Entry::Debit(Amount::Null), Entry::Undo(Event::Created { id: 1 })]
+    {
+        assert_error(write(&amounts, &entry).await, "no union within a union");
+    }
+    assert_eq!(write(&amounts, &Some(Some(1))).await?, [2, 2]);
+    assert_error(write(&amounts, &Some(None::<i64>)).await, "would be read as `None`");
+    assert_error(write(&amounts, &Some(Amount::Null)).await, "would be read as `None`");
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_13_latest_version_gets_the_whole_value_or_nothing() -> TestResult {
+    let (paid, decimal) =
+        (json!({"id": 1}), json!({"type": "bytes", "logicalType": "decimal", "precision": 4}));
+    for (own, latest, value, reason) in [
+        (event("Paid"), event("Failed"), &paid, "Failed cannot read"),
+        (event("Paid"), json!({"type": "record", "name": "Paid", "fields": []}), &paid, "no such field"),
+        (json!("long"), json!("float"), &json!(16_777_217), "float cannot read"),
+        (json!("long"), json!("double"), &json!(i64::MAX), "double cannot read"),
+        (json!("string"), decimal, &json!("1"), "cannot read"),
+        (json!("bytes"), json!("string"), &json!([255]), "not valid UTF-8"),
+    ] {
+        assert_error(write(&serializer(&own, &latest)?, value).await, reason);
+    }
+    assert_eq!(write(&serializer(&json!("long"), &json!("float"))?, &3).await?, 3f32.to_le_bytes());
+    assert_eq!(write(&serializer(&json!("string"), &json!("bytes"))?, &"a").await?, b"a");
+    assert_eq!(
+        write(
+            &serializer(
+                &json!({"type": "array", "items": "int"}),
+                &json!({"type": "array", "items": "long"})
+            )?,
+            &[1, 2]
+        )
+        .await?,
+        [4, 2, 4, 0]
+    );
+    Ok(())
+}
+
+#[test]
+fn schemas_13_branch_is_not_taken_for_its_namesake_in_another_namespace() -> TestResult {
+    let writer = parse(Format::Avro, json!(["orders.Deleted", "users.Deleted"].map(event)))?;
+    let reader = parse(Format::Avro, json!([event("users.Deleted")]))?;
+    assert_error(writer.read_avro::<Value>(&[0, 2], Some(&reader)), "the writer has orders.Deleted");
+    assert_eq!(writer.read_avro::<Value>(&[2, 2], Some(&reader))?, json!({"id": 1}));
+    Ok(())
+}
+
+#[test]
+fn schemas_13_rust_type_without_a_name_does_not_guess_its_branch() -> TestResult {
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Paid(Paid),
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        paid: Paid,
+    }
+    let mut union = json!(["Failed", "Paid"].map(event));
+    assert_error(read::<Untagged>(&union, &[0, 2]), "cannot tell it from Paid");
+    assert_error(read::<Flat>(&union, &[0, 2]), "cannot tell it from Paid");
+    assert_eq!(read::<Value>(&union, &[0, 2])?, json!({"id": 1}));
+    union[0]["fields"][0]["name"] = json!("code");
+    assert_error(read::<(i32,)>(&union, &[0, 2]), "cannot tell it from Paid");
+    assert_eq!(read::<Untagged>(&union, &[2, 2])?, Untagged::Paid(Paid { id: 1 }));
+    assert_eq!(read::<Flat>(&union, &[2, 2])?.paid, Paid { id: 1 });
+    Ok(())
+}
+
+#[test]
+fn schemas_13_renamed_field_is_read_through_its_alias() -> TestResult {
+    #[derive(Deserialize)]
+    struct Row {
+        old: Option<i32>,
+    }
+    let row = |fields: Value| json!({"type": "record", "name": "Row", "fields": fields});
+    let renamed = json!({"name": "new", "aliases": ["old"], "type": "int"});
+    assert_eq!(read::<Row>(&row(json!([renamed])), &[2])?.old, Some(1));
+    assert_eq!(read::<Row>(&row(json!([{"name": "old", "type": "int"}, renamed])), &[4, 2])?.old, Some(2));
+    Ok(())
+}
+
+#[test]
+fn schemas_13_bytes_of_a_decimal_are_not_read_as_its_text() {
+    let decimal = json!(["null", {"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2}]);
+    assert_error(read::<String>(&decimal, b"\x02\x021"), "not a text");
+}
+
+#[tokio::test]
+async fn schemas_13_rust_arrays_are_written_as_they_are_read() -> TestResult {
+    for (schema, data) in [
+        (json!({"type": "array", "items": "int"}), &[2, 4, 2, 4, 0][..]),
+        (json!({"type": "fixed", "name": "F", "size": 2}), &[2, 1, 2]),
+        (json!("bytes"), &[2, 4, 1, 2]),
+    ] {
+        let schema = json!(["null", schema]);
+        assert_eq!(read::<[u8; 2]>(&schema, data)?, [1, 2]);
+        assert_eq!(write_with(&schema, &Some([1u8, 2])).await?, data);
+        assert_eq!(write_with(&schema, &Some(vec![1u8, 2])).await?, data);
+    }
+    assert_error(write_with(&json!({"type": "fixed", "name": "F", "size": 2}), &[1u8]).await, "1 bytes");
+    assert_error(write_with(&json!("bytes"), &[256]).await, "does not fit");
+    assert_error(write_with(&event("Paid"), &vec![1]).await, "does not fit");
+    assert_eq!(write_with(&json!(["null", event("Paid")]), &Some((1,))).await?, [2, 2]);
     Ok(())
 }
 
@@ -261,7 +442,7 @@ async fn schemas_14_branch_is_named_only_where_it_is_ambiguous() -> TestResult {
 }
 
 #[tokio::test]
-async fn schemas_14_protobuf_message_is_named_unless_it_is_the_first() -> TestResult {
+async fn schemas_14_protobuf_message_is_kept() -> TestResult {
     let text = "message Paid { optional int32 n = 1; } message Refunded { optional int32 n = 1; }";
     let registry = registry_with(Format::Protobuf, text, "false")?;
     for data in [&[0, 8, 5][..], &[2, 2, 8, 5], &[2, 2]].map(|data| with_id(1, data)) {

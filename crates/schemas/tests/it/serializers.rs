@@ -158,7 +158,10 @@ async fn schemas_02_settings_choose_the_version() -> TestResult {
     };
     registry.register("u-value", &timed("micros")).await?;
     let writer = AvroSerializer::new(&latest, timed("millis"))?;
-    assert_error(write(&writer, "u", &ORDER).await, "field `at` has another unit");
+    assert_error(
+        write(&writer, "u", &json!({"count": 3, "at": 1})).await,
+        "field `at`: the writer has long (Timestamp",
+    );
 
     registry.register("p-value", &Schema::new(Format::Protobuf, PROTO.replace("int32", "sint32"))).await?;
     let writer = ProtobufSerializer::new(&latest, Schema::new(Format::Protobuf, PROTO), "Outer.Order")?;
