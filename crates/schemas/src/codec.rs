@@ -1,9 +1,11 @@
 //! [`Codec`]: what the three formats have in common, and their limits.
 
 use std::any::Any;
+use std::borrow::Cow;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
 
@@ -17,6 +19,10 @@ pub(crate) const DEPTH_MAX: usize = 100;
 pub(crate) const NAME_BYTES_MAX: usize = 500;
 /// The member of a JSON object that names its Protobuf message.
 pub(crate) const TYPE_KEY: &str = "@type";
+/// `{"@bytes": BASE64}` stands for a value without a JSON form, such as a string that is not UTF-8.
+pub(crate) const BYTES_KEY: &str = "@bytes";
+/// The same for the key of a map, which must stay a string.
+const BYTES_PREFIX: &str = "@bytes:";
 
 /// A parsed schema of one format. `message` is the path of a Protobuf message in its file; the other formats ignore it.
 pub(crate) trait Codec: Any + Send + Sync {
@@ -39,6 +45,11 @@ pub(crate) trait Codec: Any + Send + Sync {
             None => Ok(Vec::new()),
             Some(name) => Err(Error::config(format_args!("no message `{name}`: the schema is not Protobuf"))),
         }
+    }
+
+    /// Returns a message besides the first one of the file that has all members of this JSON object.
+    fn rival_message(&self, _json: &[u8]) -> Option<String> {
+        None
     }
 
     /// Appends one line of JSON. Returns the number of bytes after the end of the data.
@@ -99,6 +110,24 @@ pub(crate) fn mismatch(expected: &str, value: &Value) -> Error {
     Error::invalid_record(format_args!("expected {expected}, found {found}"))
 }
 
+pub(crate) fn escaped_bytes(json: &Value) -> Option<Vec<u8>> {
+    let members = json.as_object().filter(|members| members.len() == 1)?;
+    BASE64_STANDARD.decode(members.get(BYTES_KEY)?.as_str()?).ok()
+}
+
+/// Returns the key of a map for JSON. `serde_json` reserves some keys: it would replace their object with its content.
+pub(crate) fn escape_key(key: &[u8]) -> Cow<'_, str> {
+    match str::from_utf8(key) {
+        Ok(text) if !text.starts_with(BYTES_PREFIX) && !text.starts_with("$serde_json::") => text.into(),
+        _ => format!("{BYTES_PREFIX}{}", BASE64_STANDARD.encode(key)).into(),
+    }
+}
+
+pub(crate) fn unescape_key(key: &str) -> Cow<'_, [u8]> {
+    let escaped = key.strip_prefix(BYTES_PREFIX).and_then(|rest| BASE64_STANDARD.decode(rest).ok());
+    escaped.map_or(key.as_bytes().into(), Cow::Owned)
+}
+
 /// Returns the float that is nearest to a JSON number, or `None` if the number is out of range.
 pub(crate) fn narrow_float(wide: f64) -> Option<f32> {
     // Rounding twice goes wrong if the double lies exactly between two floats, as that of 7.038531e-26 does. Then its digits decide.
@@ -123,6 +152,17 @@ impl<'a> JsonOutput<'a> {
             return Err(too_large());
         }
         serde_json::to_writer(&mut *self.out, &value).map_err(Error::invalid_record)
+    }
+
+    pub(crate) fn text(&mut self, bytes: &[u8]) -> Result<()> {
+        match str::from_utf8(bytes) {
+            Ok(text) => self.value(text),
+            Err(_) => self.escape(bytes),
+        }
+    }
+
+    pub(crate) fn escape(&mut self, bytes: &[u8]) -> Result<()> {
+        self.value(json!({ BYTES_KEY: BASE64_STANDARD.encode(bytes) }))
     }
 
     pub(crate) fn float(&mut self, number: impl Into<f64> + Serialize + Copy) -> Result<()> {

@@ -2,7 +2,7 @@
 //!
 //! Avro's unions have a wrapper only if needed, its logical types are text, and bytes are base64. Protobuf has its usual JSON form, but with the field
 //! names of the schema, with all fields that have no presence, and with 64-bit integers as numbers. A message that is not the first
-//! of its file has its name in the member `@type`, so that it is written as the same message again.
+//! of its file, or whose JSON also fits another one, has its name in the member `@type`, so that it is written as the same message again.
 
 use milena::ConsumerRecord;
 pub use milena::record::Part;
@@ -127,11 +127,10 @@ fn print_framed(
             let (info, unread) = print(schema, message.map_or(own, Vec::as_slice), payload, out)?;
             if let Some(name) = &info.message
                 && message.is_none()
-                && !matches!(own, [] | [0])
+                && (!matches!(own, [] | [0]) || schema.codec().rival_message(&out[start..]).is_some())
             {
-                let comma = if out[start..] == *b"{}" { "" } else { "," };
-                let name = serde_json::Value::from(name.as_str());
-                out.splice(start..=start, format!("{{\"{TYPE_KEY}\":{name}{comma}").into_bytes());
+                let opening = named_opening(name, &out[start..]);
+                out.splice(start..=start, opening.into_bytes());
             }
             Ok((info, unread))
         }),
@@ -139,6 +138,12 @@ fn print_framed(
     }?;
     let id = if let SchemaId::Number(id) = framed.id { Some(id) } else { None };
     Ok((SchemaInfo { id, ..info }, unread))
+}
+
+/// Returns the text that replaces the opening brace of an object to name its message.
+fn named_opening(name: &str, object: &[u8]) -> String {
+    let comma = if object == b"{}" { "" } else { "," };
+    format!("{{\"{TYPE_KEY}\":{}{comma}", serde_json::Value::from(name))
 }
 
 /// A local schema may be the wrong one. Unread bytes show that.
@@ -163,7 +168,7 @@ pub struct JsonEncoder {
 
 impl JsonEncoder {
     /// Creates an encoder for a version of a subject. For Protobuf, `message` selects one; the default is the one that
-    /// the JSON names in `@type`, or else the first.
+    /// the JSON names in `@type`, or else the first, if no other one fits.
     ///
     /// # Errors
     /// The registry has no such version, the schema has no such message, or it has rules.
@@ -241,7 +246,11 @@ impl JsonEncoder {
             return Ok(None);
         }
         let Named { name: Some(name) } = serde_json::from_slice(json).map_err(not_json)? else {
-            return Ok(None);
+            let Some(rival) = self.rival_message(json) else { return Ok(None) };
+            return Err(Error::invalid_record(format_args!(
+                "it fits both `{}` and `{rival}`: select the message, or name it as in {{\"{TYPE_KEY}\": \"{rival}\", ...}}",
+                self.message_name()
+            )));
         };
         let message = self.schema.codec().find_message(Some(&name)).map_err(Error::invalid_record)?;
         if message == self.message {
@@ -249,14 +258,31 @@ impl JsonEncoder {
         }
         // Without a schema id, the bytes could not say which message they are.
         if self.is_message_named || self.id.is_none() {
-            let own = self.schema.codec().record_name(&self.message).unwrap_or_default();
+            let own = self.message_name();
             return Err(Error::invalid_record(format_args!("it is the message `{name}`, not `{own}`")));
         }
         Ok(Some(message))
     }
 
+    /// Returns another message that JSON without a name could mean. It may come from a version in which that one was the first.
+    fn rival_message(&self, json: &[u8]) -> Option<String> {
+        if self.is_message_named || self.id.is_none() {
+            None
+        } else {
+            self.schema.codec().rival_message(json)
+        }
+    }
+
+    fn message_name(&self) -> String {
+        self.schema.codec().record_name(&self.message).unwrap_or_default()
+    }
+
     /// Returns JSON with all fields, as a draft. It fits the schema, except for constraints of JSON Schema such as `pattern`.
     pub fn example(&self) -> String {
-        self.schema.codec().example(&self.message)
+        let json = self.schema.codec().example(&self.message);
+        match self.rival_message(json.as_bytes()) {
+            Some(_) => json.replacen('{', &named_opening(&self.message_name(), json.as_bytes()), 1),
+            None => json,
+        }
     }
 }

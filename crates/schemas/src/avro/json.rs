@@ -12,7 +12,8 @@ use super::binary::{Input, write_bytes, write_count, write_long};
 use super::logical::Logical;
 use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
 use crate::codec::{
-    DEPTH_MAX, JsonOutput, json_object, mismatch, narrow_float, output_limit, too_deep, too_large,
+    BYTES_KEY, DEPTH_MAX, JsonOutput, escape_key, escaped_bytes, json_object, mismatch, narrow_float,
+    output_limit, too_deep, too_large, unescape_key,
 };
 use crate::error::{Error, Result};
 
@@ -40,7 +41,7 @@ impl Printer<'_> {
             Kind::Double => input.double().and_then(|number| self.json.float(number)),
             Kind::Bytes => self.bytes(node, input.bytes()?),
             Kind::Fixed(size) => self.bytes(node, input.fixed(*size)?),
-            Kind::String => self.json.value(input.string()?),
+            Kind::String => self.json.text(input.bytes()?),
             Kind::Enum { symbols, .. } => self.json.value(input.choice(symbols)?.1),
             Kind::Union(branches) => {
                 let (index, id) = input.choice(branches)?;
@@ -56,8 +57,9 @@ impl Printer<'_> {
                     this.print(&nodes[*item], input).map_err(|error| error.in_item(index))
                 })
             }),
-            Kind::Map(value) => self
-                .between(*b"{}", |this| input.items(|input, _| this.member(input.string()?, *value, input))),
+            Kind::Map(value) => self.between(*b"{}", |this| {
+                input.items(|input, _| this.member(&escape_key(input.bytes()?), *value, input))
+            }),
             Kind::Record(fields) => self.between(*b"{}", |this| {
                 input.nested(fields.len(), |input| {
                     fields.iter().try_for_each(|field| this.member(&field.name, field.node, input))
@@ -75,14 +77,15 @@ impl Printer<'_> {
     fn needs_name(&mut self, branches: &[NodeId], index: usize, mut input: Input<'_>) -> Result<bool> {
         let (nodes, node) = (self.nodes, &self.nodes[branches[index]]);
         let all = || branches.iter().map(|id| &nodes[*id]);
-        let is_name = |key: &str| all().any(|branch| branch.name == key);
+        let is_name = |key: &str| key == BYTES_KEY || all().any(|branch| branch.name == key);
         let is_object = |node: &&Node| matches!(node.kind, Kind::Record(_) | Kind::Map(_));
         Ok(match &node.kind {
-            Kind::Null | Kind::Boolean | Kind::String | Kind::Array(_) => false,
+            Kind::Null | Kind::Boolean | Kind::Array(_) => false,
             Kind::Record(_) | Kind::Map(_) if all().filter(is_object).nth(1).is_some() => true,
             Kind::Record(fields) => matches!(&fields[..], [field] if is_name(&field.name)),
-            Kind::Map(_) => input.block()? > 0 && is_name(input.string()?),
+            Kind::Map(_) => input.block()? > 0 && is_name(&escape_key(input.bytes()?)),
             _ if !has_choice(nodes, branches) => false,
+            Kind::String => input.string().is_err(),
             _ if branches.len() > TRIED_BRANCHES_MAX => true,
             _ => {
                 let start = self.json.out.len();
@@ -110,8 +113,10 @@ impl Printer<'_> {
 
     fn bytes(&mut self, node: &Node, bytes: &[u8]) -> Result<()> {
         let Some(logical) = node.logical else { return self.json.value(BASE64_STANDARD.encode(bytes)) };
-        let invalid = || Error::invalid_record(format_args!("the bytes are no valid {logical:?}"));
-        self.json.value(logical.print_bytes(bytes).ok_or_else(invalid)?)
+        match logical.print_bytes(bytes) {
+            Some(text) => self.json.value(text),
+            None => self.json.escape(bytes),
+        }
     }
 }
 
@@ -189,7 +194,7 @@ impl<'a> Encoder<'a> {
             (Kind::Map(item), Value::Object(members)) => {
                 write_count(members.len(), out);
                 for (key, value) in members {
-                    write_bytes(key.as_bytes(), out);
+                    write_bytes(&unescape_key(key), out);
                     self.encode(&nodes[*item], value, out).map_err(|error| error.in_field(key))?;
                 }
                 out.extend((!members.is_empty()).then_some(0));
@@ -215,6 +220,7 @@ impl<'a> Encoder<'a> {
             (None, Value::String(text)) if self.is_in_default => {
                 text.chars().map(|c| u8::try_from(c).ok()).collect()
             }
+            (_, Value::Object(_)) => escaped_bytes(value),
             _ => BASE64_STANDARD.decode(value.as_str()?).ok(),
         };
         match &node.kind {
@@ -226,6 +232,7 @@ impl<'a> Encoder<'a> {
             Kind::Double => out.extend(float()?.to_le_bytes()),
             Kind::Bytes => write_bytes(&bytes(None)?, out),
             Kind::Fixed(size) => out.extend(bytes(Some(*size)).filter(|bytes| bytes.len() == *size)?),
+            Kind::String if value.is_object() => write_bytes(&bytes(None)?, out),
             Kind::String => write_bytes(value.as_str()?.as_bytes(), out),
             Kind::Enum { symbols, .. } => {
                 write_count(symbols.iter().position(|symbol| value == symbol)?, out);
@@ -285,6 +292,10 @@ impl<'a> Encoder<'a> {
                     continue;
                 }
                 Err(error) if self.steps_left == 0 => return Err(error),
+                // Otherwise `{"bytes": "99"}`, for a decimal of one digit, would go on to a map of strings.
+                Err(error) if preference == Preference::Named && has_choice(nodes, branches) => {
+                    return Err(error);
+                }
                 Err(error) if error.has_field() => inner_error = inner_error.or(Some(error)),
                 Err(_) => {}
             }
@@ -331,6 +342,9 @@ impl Preference {
             (Type::Enum | Type::Float | Type::Double, Value::String(_)) => Some(Self::Parsed),
             (_, Value::String(_)) if node.logical.is_some() => Some(Self::Parsed),
             (Type::Bytes | Type::Fixed, Value::String(_) | Value::Number(_)) => Some(Self::Bytes),
+            (Type::String | Type::Bytes | Type::Fixed, _) if value.get(BYTES_KEY).is_some() => {
+                Some(Self::Bytes)
+            }
             _ => None,
         }
     }

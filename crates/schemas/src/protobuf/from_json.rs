@@ -10,8 +10,8 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value};
 
 use super::fields::{FieldInfo, WireMessage};
-use super::json::{BYTES_KEY, JsonForm, NULL_VALUE, UNKNOWN_KEY, message_of_url};
-use crate::codec::{TYPE_KEY, mismatch, narrow_float, not_json};
+use super::json::{JsonForm, NULL_VALUE, UNKNOWN_KEY, message_of_url};
+use crate::codec::{TYPE_KEY, escaped_bytes, mismatch, narrow_float, not_json, unescape_key};
 use crate::error::{Error, Result};
 
 /// From 2^53 on, the JSON parser may have rounded a number that it returns as a double.
@@ -125,12 +125,14 @@ fn write_field(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()>
         let [key_field, value_field] =
             [entry.map_entry_key_field(), entry.map_entry_value_field()].map(FieldInfo::Declared);
         for (name, value) in json.as_object().ok_or_else(|| mismatch("an object", json))? {
-            let key = match (key_field.kind(), name.parse()) {
-                (Kind::Bool, Ok(key)) => Value::Bool(key),
-                _ => name.as_str().into(),
-            };
             let write_entry = |out: &mut _| {
-                write_value(&key_field, &key, out)?;
+                match (key_field.kind(), name.parse()) {
+                    (Kind::String, _) => {
+                        prost::encoding::bytes::encode(1, &unescape_key(name).into_owned(), out);
+                    }
+                    (Kind::Bool, Ok(key)) => write_value(&key_field, &Value::Bool(key), out)?,
+                    _ => write_value(&key_field, &name.as_str().into(), out)?,
+                }
                 write_value(&value_field, value, out)
             };
             write_delimited(field.number(), out, write_entry).map_err(|error| error.in_field(name))?;
@@ -246,10 +248,6 @@ fn integer_of<T: TryFrom<i128>>(json: &Value) -> Option<T> {
     };
     let is_exact = |number: &f64| number.fract() == 0.0 && number.abs() < EXACT_INTEGERS_END;
     digits.or_else(|| Some(float_of(json).filter(is_exact)? as i128))?.try_into().ok()
-}
-
-fn escaped_bytes(json: &Value) -> Option<Vec<u8>> {
-    decode_base64(json.as_object().filter(|members| members.len() == 1)?.get(BYTES_KEY)?)
 }
 
 fn decode_base64(json: &Value) -> Option<Vec<u8>> {

@@ -8,8 +8,6 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 use crate::codec::{DEPTH_MAX, json_object};
 use crate::error::{Error, Result};
 
-/// `{"@bytes": BASE64}` stands for a value without a JSON form, such as a string that is not UTF-8.
-pub(super) const BYTES_KEY: &str = "@bytes";
 /// The member with the fields that the schema lacks, in base64.
 pub(super) const UNKNOWN_KEY: &str = "@unknown";
 pub(super) const NULL_VALUE: &str = "google.protobuf.NullValue";

@@ -6,7 +6,7 @@ mod from_json;
 mod json;
 mod to_json;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
@@ -15,8 +15,10 @@ use prost_reflect::{
     Value,
 };
 use protox::file::{File, FileResolver, GoogleFileResolver};
+use serde::de::IgnoredAny;
 
 pub(crate) use self::built_in::is_built_in;
+use self::fields::FieldInfo;
 use crate::codec::{Codec, DEPTH_MAX, check_name};
 use crate::error::{Error, ErrorKind, Result};
 
@@ -105,6 +107,16 @@ impl Codec for ProtobufSchema {
                 None => Error::config("the schema has no message"),
             }
         })
+    }
+
+    fn rival_message(&self, json: &[u8]) -> Option<String> {
+        let mut others = self.file.messages().skip(1).peekable();
+        others.peek()?;
+        let mut members: BTreeMap<String, IgnoredAny> = serde_json::from_slice(json).ok()?;
+        members.remove(json::UNKNOWN_KEY);
+        let rival =
+            others.find(|other| members.keys().all(|name| FieldInfo::by_name(other, name).is_some()))?;
+        Some(rival.full_name().to_owned())
     }
 
     fn decode_json(&self, message: &[i32], payload: &[u8], out: &mut Vec<u8>) -> Result<usize> {

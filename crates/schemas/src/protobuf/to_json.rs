@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::fields::{FieldInfo, WireMessage, WireValue};
-use super::json::{BYTES_KEY, JsonForm, NULL_VALUE, UNKNOWN_KEY, message_of_url};
-use crate::codec::{DEPTH_MAX, JsonOutput, TYPE_KEY, too_deep};
+use super::json::{JsonForm, NULL_VALUE, UNKNOWN_KEY, message_of_url};
+use crate::codec::{BYTES_KEY, DEPTH_MAX, JsonOutput, TYPE_KEY, escape_key, too_deep};
 use crate::error::{Error, Result};
 
 /// Returns the number of unread bytes: all of them if the message knows none of the fields, and else none.
@@ -69,9 +69,7 @@ impl MessagePrinter<'_> {
         for entry in entries {
             let entry = WireMessage::of_bytes(descriptor, entry.bytes)?;
             let key = match descriptor.map_entry_key_field().kind() {
-                Kind::String => {
-                    str::from_utf8(entry.last(1).bytes).map_err(Error::invalid_record)?.to_owned()
-                }
+                Kind::String => escape_key(entry.last(1).bytes).into_owned(),
                 kind => integer_json(&kind, entry.last(1).bits).to_string(),
             };
             by_key.insert(key, entry);
@@ -98,10 +96,7 @@ impl MessagePrinter<'_> {
             Kind::Float => self.json.float(f32::from_bits(bits as u32)),
             Kind::Double => self.json.float(f64::from_bits(bits)),
             Kind::Bytes => self.json.value(BASE64_STANDARD.encode(bytes)),
-            Kind::String => match str::from_utf8(bytes) {
-                Ok(text) => self.json.value(text),
-                Err(_) => self.json.value(escape(bytes)),
-            },
+            Kind::String => self.json.text(bytes),
             Kind::Enum(values) => match values.get_value(bits as i32) {
                 Some(_) if values.full_name() == NULL_VALUE => self.json.value(()),
                 Some(value) => self.json.value(value.name()),
@@ -125,7 +120,7 @@ impl MessagePrinter<'_> {
                     }
                 }
                 self.json.discard_from(start);
-                return self.json.value(escape(&bytes()));
+                return self.json.escape(&bytes());
             }
             JsonForm::Text => {
                 if let Some(text) = exact_text(descriptor, &bytes()) {
@@ -180,10 +175,6 @@ fn exact_text(descriptor: &MessageDescriptor, bytes: &[u8]) -> Option<Value> {
     let text = serde_json::to_value(&message).ok()?;
     let parsed = DynamicMessage::deserialize(descriptor.clone(), &text).ok()?;
     (parsed.encode_to_vec() == message.encode_to_vec()).then_some(text)
-}
-
-fn escape(bytes: &[u8]) -> Value {
-    json!({ BYTES_KEY: BASE64_STANDARD.encode(bytes) })
 }
 
 fn integer_json(kind: &Kind, bits: u64) -> Value {

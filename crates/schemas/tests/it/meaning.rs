@@ -459,6 +459,62 @@ async fn schemas_14_protobuf_message_is_kept() -> TestResult {
 }
 
 #[tokio::test]
+async fn schemas_14_first_message_does_not_become_that_of_another_version() -> TestResult {
+    let [paid, refunded] =
+        ["Paid", "Refunded"].map(|name| format!("message {name} {{ optional int32 n = 1; }}"));
+    let target = registry_with(Format::Protobuf, &format!("{refunded} {paid}"), "false")?;
+    let (encoder, mut written) = (JsonEncoder::for_id(&target, 1, None).await?, Vec::new());
+    let print = async |other: &str| {
+        decode(&parse(Format::Protobuf, format!("{paid} {other}"))?, &with_id(1, &[0, 8, 5])).await
+    };
+    encoder.encode(print(&refunded).await?.as_bytes(), &mut written)?;
+    assert_eq!(written, with_id(1, &[2, 2, 8, 5]));
+    let short = print("message Item { optional int32 price = 1; }").await?;
+    assert_eq!(short, r#"{"n":5}"#);
+    assert_error(encoder.encode(short.as_bytes(), &mut written), "fits both `Refunded` and `Paid`");
+    Ok(encoder.encode(encoder.example().as_bytes(), &mut written)?)
+}
+
+/// Python writes decimals with more digits than their precision, which the encoder refuses.
+#[tokio::test]
+async fn schemas_14_refused_value_of_a_named_branch_does_not_become_a_map() -> TestResult {
+    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 1});
+    let schema = parse(Format::Avro, json!([decimal, {"type": "map", "values": "string"}]))?;
+    assert_error(encode(&schema, &decode(&schema, b"\0\x02\x63").await?), "at most 1 digits");
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_14_each_key_of_a_map_is_kept() -> TestResult {
+    let avro = parse(Format::Avro, json!(["int", "string", {"type": "map", "values": "string"}]))?;
+    let protobuf = parse(Format::Protobuf, "message A { map<string, string> m = 1; }")?;
+    for key in [&b"$serde_json::private::RawValue"[..], b"\xff", b"@bytes", b"@bytes:/w==", b"@bytes:?"] {
+        let length = key.len() as u8;
+        for (schema, data) in [
+            (&avro, [&[4, 2, 2 * length], key, b"\x081234\0"].concat()),
+            (&protobuf, [&[10, length + 5, 10, length], key, b"\x12\x011"].concat()),
+        ] {
+            assert_eq!(encode(schema, &decode(schema, &data).await?)?, data);
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn schemas_15_odd_avro_field_hides_nothing_and_is_kept() -> TestResult {
+    let odd = json!(["string", {"type": "bytes", "logicalType": "big-decimal"}]);
+    let fields =
+        json!([{"name": "s", "type": "string"}, {"name": "u", "type": odd}, {"name": "id", "type": "int"}]);
+    let schema = json!({"type": "record", "name": "Paid", "fields": fields});
+    let cases: [(&[u8], &str); 2] = [
+        (b"\x02\xff\0\x02\xff\x02", r#"{"s":{"@bytes":"/w=="},"u":{"string":{"@bytes":"/w=="}},"id":1}"#),
+        (b"\x02a\x02\x02\xff\x02", r#"{"s":"a","u":{"bytes":{"@bytes":"/w=="}},"id":1}"#),
+    ];
+    assert_eq!(read::<Paid>(&schema, cases[0].0)?, Paid { id: 1 });
+    assert_round_trips(Format::Avro, &schema.to_string(), &cases).await
+}
+
+#[tokio::test]
 async fn schemas_14_protobuf_floats_keep_their_bits() -> TestResult {
     let cases: [(&[u8], &str); 2] =
         [(b"\x0d\0\0\0\x80", r#"{"f":-0.0}"#), (b"\x0d\xff\xff\x7f\x7f", r#"{"f":3.4028235e+38}"#)];
