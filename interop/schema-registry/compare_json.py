@@ -79,10 +79,11 @@ def known_difference(run, schema, text):
     def without(keyword, applies):
         return {"object_hook": lambda members: {key: value for key, value in members.items() if key != keyword or not applies(members)}}
 
+    has_condition = any(f'"{keyword}"' in schema for keyword in ["not", "if", "oneOf", "unevaluatedProperties"])
     causes = {
         "a `const` beside a `$ref`": without("const", lambda members: "$ref" in members and "draft-07" in schema),
         "numbers from 2^53 on": numbers(lambda number: 1000 if abs(number) >= 2**53 else number),
-        "`multipleOf` with a fraction": numbers(lambda number: 0.25 if number == 0.01 else number),
+        "`multipleOf` with a fraction": numbers(lambda number: 0.25 if number == 0.01 and has_condition else number),
         "`1.0` equals `1`": numbers(lambda number: int(number) if number == int(number) else number),
         "`uniqueItems` to objects": without("uniqueItems", lambda _: has_equal_members(json.loads(text))),
     }

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use boon::{CompileError, Compiler, Draft, SchemaIndex, Schemas, SchemeUrlLoader, ValidationError};
 use serde::de::IgnoredAny;
-use serde_json::Value;
+use serde_json::{Number, Value};
 use url::Url;
 
 use self::graph::Graph;
@@ -94,7 +94,8 @@ impl JsonSchema {
         let (schemas, index) = self.validator()?;
         let value = serde_json::from_slice(json).map_err(not_json)?;
         self.graph.check_cost(&value, json.len())?;
-        schemas.validate(&value, *index).map_err(|error| mismatch(&error))
+        let Err(mut error) = schemas.validate(&value, *index) else { return Ok(()) };
+        if retain_real_causes(&mut error) { Err(mismatch(&error)) } else { Ok(()) }
     }
 
     /// Returns `None` for a subschema within itself, so that its property is left out.
@@ -229,6 +230,36 @@ fn check_patterns(patterns: &[String]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Removes the causes that come only from rounding, and returns whether the error remains.
+///
+/// For `multipleOf`, the library divides doubles, and 19.99 / 0.01 is 1998.9999999999998. It has no way to replace a keyword.
+fn retain_real_causes(error: &mut ValidationError<'_, '_>) -> bool {
+    use boon::ErrorKind::{AllOf, AnyOf, Contains, Group, MultipleOf, OneOf, Reference, Schema};
+    let count = error.causes.len();
+    error.causes.retain_mut(retain_real_causes);
+    let removed = count - error.causes.len();
+    match &error.kind {
+        MultipleOf { got, want } => is_multiple(got, want) != Some(true),
+        _ if removed == 0 => true,
+        Schema { .. } | Group | Reference { .. } | AllOf => removed < count,
+        AnyOf | Contains => false,
+        OneOf(None) => removed > 1,
+        _ => true,
+    }
+}
+
+/// Decides with the decimal digits of both numbers: 19.99 is 1999e-2.
+fn is_multiple(number: &Number, step: &Number) -> Option<bool> {
+    let split = |number: &Number| {
+        let text = format!("{:e}", number.as_f64()?.abs()).replace('.', "");
+        let (digits, exponent) = text.split_once('e')?;
+        Some((digits.parse::<u64>().ok()?, exponent.parse::<i32>().ok()? + 1 - digits.len() as i32))
+    };
+    let ((digits, exponent), (step, step_exponent)) = (split(number)?, split(step)?);
+    let rest = (step_exponent..exponent).fold(digits.checked_rem(step)?, |rest, _| rest * 10 % step);
+    Some(exponent >= step_exponent && rest == 0)
 }
 
 /// Reports the cause that is deepest in the data. Of the branches of a `oneOf`, that is mostly the intended one.

@@ -514,6 +514,18 @@ async fn schemas_15_odd_avro_field_hides_nothing_and_is_kept() -> TestResult {
     assert_round_trips(Format::Avro, &schema.to_string(), &cases).await
 }
 
+#[test]
+fn schemas_15_each_price_is_a_multiple_of_a_cent() -> TestResult {
+    let price = json!({"oneOf": [{"type": "null"}, {"type": "number", "multipleOf": 0.01, "maximum": 20}]});
+    let schema = parse(Format::Json, json!({"items": {"$ref": "#/$defs/price"}, "$defs": {"price": price}}))?;
+    for mills in 19_000..21_000 {
+        let json = format!("[-0.07,{}.{:03}]", mills / 1_000, mills % 1_000);
+        assert_eq!(encode(&schema, &json).is_ok(), mills % 10 == 0 && mills <= 20_000, "{json}");
+    }
+    assert_error(encode(&schema, "[19.99,0.001]"), "field `[1]`");
+    Ok(())
+}
+
 #[tokio::test]
 async fn schemas_14_protobuf_floats_keep_their_bits() -> TestResult {
     let cases: [(&[u8], &str); 2] =
