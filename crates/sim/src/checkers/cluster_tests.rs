@@ -82,6 +82,16 @@ fn checker_finds_wrong_compaction() {
 }
 
 #[test]
+fn missing_tombstone_counts_as_lost_if_its_key_is_still_there() {
+    for (kept, lost) in [(&[2][..], 0), (&[1, 2], 1)] {
+        found(&[("cleanup.policy", "compact")], kept, |history| {
+            let stored = history.cluster.stored[0].batches.clone();
+            assert_eq!(log(history).take_missing(&stored, 0, 4).len(), lost);
+        });
+    }
+}
+
+#[test]
 fn checker_finds_early_retention() {
     let removal =
         Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100, is_damage: false };

@@ -68,9 +68,7 @@ fn compare_records(StoredLog { view, batches, .. }: &StoredLog, archived: &Archi
         }
         let last = record.key.as_ref().and_then(|key| compactable.last_offsets.get(key));
         let is_revived = |last: &&i64| **last > offset && range.contains(last) && !kept.contains_key(last);
-        if let Some(last) =
-            last.filter(is_revived).filter(|_| archived.losses.is_empty() && !archived.may_miss_tombstones)
-        {
+        if let Some(last) = last.filter(is_revived).filter(|_| archived.promises_tombstones()) {
             return Some(("deleted key is back", format!("has {record:?} without its tombstone at {last}")));
         }
     }

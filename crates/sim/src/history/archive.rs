@@ -172,6 +172,22 @@ impl ArchivedLog {
             .is_some_and(|since| *since <= at)
     }
 
+    /// Whether a replica that has a deleted record must also have its tombstone.
+    #[must_use]
+    pub fn promises_tombstones(&self) -> bool {
+        self.losses.is_empty() && !self.may_miss_tombstones
+    }
+
+    /// Whether this is the last record of a key that still has older ones in `stored`. Compaction removes those first, so if such a
+    /// tombstone is missing, it was lost, for example with the end of a damaged segment.
+    fn is_needed_by(&self, record: &Record, stored: &[RecordBatch]) -> bool {
+        let (Some(compactable), Some(key)) = (&self.compactable, &record.key) else { return false };
+        let is_older = |other: Record| other.offset < record.offset && other.key == record.key;
+        self.promises_tombstones()
+            && compactable.last_offsets.get(key) == Some(&record.offset)
+            && stored.iter().flat_map(records_of).any(is_older)
+    }
+
     /// Removes and returns the batches that a new leader lacks. `stored` is its log from `start_offset` to `end_offset`.
     pub fn take_missing(
         &mut self,
@@ -198,6 +214,7 @@ impl ArchivedLog {
                 records_of(&batch).all(|record| {
                     record.offset < start_offset
                         || self.may_be_compacted(record.offset, Duration::MAX)
+                            && !self.is_needed_by(&record, stored)
                         || is_replaced(&record)
                 })
             };
