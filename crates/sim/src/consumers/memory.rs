@@ -22,11 +22,12 @@ pub(super) async fn watch(program: Arc<Program>) {
     else {
         return;
     };
-    let mut partitions = 0;
+    let (mut partitions, mut largest_batch) = (0, 0);
     loop {
         sleep(ms(500)).await;
-        let (owned, largest_batch) = program.with_state(|state| (state.owned.len(), state.largest_batch));
+        let (owned, largest_received) = program.with_state(|state| (state.owned.len(), state.largest_batch));
         partitions = owned.max(partitions);
+        largest_batch = largest_batch.max(largest_received).max(largest_stored_batch(&program));
         // A first batch that is larger than the limit is still returned.
         let response = fetch_max + largest_batch;
         let limit =
@@ -36,4 +37,15 @@ pub(super) async fn watch(program: Arc<Program>) {
             return program.report(&format!("too much memory: {held} bytes, with a limit of {limit}"));
         }
     }
+}
+
+/// Returns the size of the largest batch in the program's partitions. On a narrow link, it needs its buffer long before it has arrived.
+fn largest_stored_batch(program: &Program) -> usize {
+    let (owned, mut largest) = (program.owned(), 0);
+    for ((_, partition), log) in &program.sim.history().archive.logs {
+        if owned.iter().any(|(topic, number)| *topic == log.topic && number == partition) {
+            largest = log.batches.iter().map(|batch| batch.bytes().len()).fold(largest, usize::max);
+        }
+    }
+    largest
 }
