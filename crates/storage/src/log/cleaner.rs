@@ -6,9 +6,9 @@
 //!
 //! The order matters: after a crash, a value could otherwise remain whose tombstone is gone.
 //!
-//! Tombstones stay for `delete.retention.ms` after the first pass that reads them (KIP-534). Two kinds of batches stay as headers without
-//! records: those with the last sequence number of a producer, and those at the end of a segment, because recovery takes a gap between
-//! segments for lost data. The active segment and records from the last stable offset on are not compacted.
+//! Tombstones stay for `delete.retention.ms` after the first pass that reads them (KIP-534). Three kinds of batches stay as headers without
+//! records: those with the last sequence number of a producer, those that begin a leader epoch, and those at the end of a segment, because
+//! recovery takes a gap between segments for lost data. The active segment and records from the last stable offset on are not compacted.
 //!
 //! Aborted records are removed. A marker stays for `delete.retention.ms` after the last batch of its transaction is gone.
 //!
@@ -59,6 +59,12 @@ pub struct CompactionPass {
     latest_offset: i64,
     /// The last offset of each producer's last batch, or of the marker that began its epoch.
     last_offsets_of_producers: BTreeMap<i64, i64>,
+    /// The offsets at which a new leader has taken over.
+    ///
+    /// Recovery and followers learn the epochs from the batches. Suppose that epoch 6 begins at offset 7, and that compaction removes 7 to
+    /// 15. A replica that reads this log would believe that the previous epoch ends at 16. As the leader, it would then let a former leader
+    /// keep an uncommitted record at offset 7, and the replicas would differ for ever.
+    epoch_starts: BTreeSet<i64>,
     transactions: CleanedTransactions,
     truncations: u64,
 }
@@ -131,6 +137,10 @@ impl Log {
             let last = entry.batches.back().map(|batch| batch.last_offset);
             Some((id, last.or(entry.last_marker_offset)?))
         });
+        let epochs = self.leader_epochs();
+        let leader_changes = epochs.entries().iter().filter(|entry| entry.epoch > 0);
+        let epoch_starts = leader_changes.map(|entry| entry.start_offset).collect();
+        drop(epochs);
         let pass = CompactionPass {
             fs: Arc::clone(&self.fs),
             dir: self.dir.clone(),
@@ -140,6 +150,7 @@ impl Log {
             map: OffsetMap::new(MAX_KEYS),
             latest_offset: cleanable.first_dirty - 1,
             last_offsets_of_producers: last_offsets_of_producers.collect(),
+            epoch_starts,
             transactions: CleanedTransactions::new(self.reader().aborted_transactions(0, i64::MAX)),
             truncations: self.truncations,
         };
@@ -298,6 +309,7 @@ impl CompactionPass {
         // Keep the end of a segment, so that there is no gap between segments. Keep the end of the pass, so that consumers reach the
         // last stable offset.
         let must_stay = [end, self.end_offset()].contains(&header.next_offset())
+            || self.epoch_starts.contains(&header.base_offset)
             || self.last_offsets_of_producers.get(&header.producer_id) == Some(&header.last_offset());
         Ok(match (is_empty, must_stay) {
             (false, _) => CleanedBatch::Unchanged,
@@ -483,6 +495,32 @@ mod tests {
             builder.append(NOW, Some(key.as_bytes()), Some(b"value"), &[]);
         }
         builder.seal(Seal::default()).into()
+    }
+
+    #[test]
+    fn compacted_log_still_shows_where_each_leader_epoch_begins() {
+        let fs: SharedFileSystem = Arc::new(MemoryFileSystem::default());
+        fs.create_dir_all(Path::new("data")).unwrap();
+        let mut config = LogConfig { segment_bytes: 1_000, ..LogConfig::default() };
+        config.set("cleanup.policy", "compact").unwrap();
+        let open = || {
+            let options = LogOptions { config: config.clone(), ..LogOptions::default() };
+            Log::open(Arc::clone(&fs), Path::new("data"), TopicPartition::new("t", 0), options, NOW).unwrap()
+        };
+        let epoch_ends =
+            |log: &Log| Vec::from_iter((0..6).map(|epoch| log.leader_epochs().end_offset_for(epoch, 40)));
+        let mut log = open();
+        for number in 0..40 {
+            log.append_as_leader(batch(&["key".to_owned()]), number / 7, AppendOrigin::Client, NOW).unwrap();
+        }
+        let (mut pass, dirty) = log.begin_compaction(log.cleanable(NOW, i64::MAX).unwrap(), NOW);
+        pass.read(dirty).unwrap();
+        while let Some(group) = pass.next_group().unwrap() {
+            assert!(log.swap_in(&group, NOW).unwrap());
+        }
+        let before_crash = epoch_ends(&log);
+        drop(log);
+        assert_eq!(epoch_ends(&open()), before_crash);
     }
 
     #[test]
