@@ -59,6 +59,8 @@ impl Ledger {
     ///
     /// The timeout of a batch that was sent counts from its youngest record (accumulator_65). That one was queued before the batch's first
     /// attempt, and before the awaited record could have expired in its queue.
+    ///
+    /// A record in an open batch is dated by the driver, within 1 % of the timeout. If the process freezes first, that happens afterwards.
     pub(super) fn note_end_of_wait(&self, call: &'static str, record: Option<RecordId>, from: Duration) {
         let setting = self.plan.config.delivery_timeout;
         let timeout = setting + setting / 50;
@@ -66,10 +68,18 @@ impl Ledger {
             return;
         }
         let history = self.sim.history();
+        let freezes = history.producers.get(&self.id).map_or(&[][..], |machine| &machine.freezes);
+        let precision = (setting / 100).max(Duration::from_millis(10));
+        let dated_at = |queued_at: Duration| {
+            freezes.iter().fold(queued_at, |at, freeze| {
+                if (at..=at + precision).contains(freeze.start()) { *freeze.end() } else { at }
+            })
+        };
         let first_attempt = record.and_then(|record| history.sent.get(&record)?.attempts.first());
-        let closed_at = first_attempt.map_or(Duration::MAX, |attempt| attempt.at).min(from + timeout);
+        let closed_at =
+            first_attempt.map_or(Duration::MAX, |attempt| attempt.at).min(dated_at(from) + timeout);
         let queued_at = history.sent_by(self.id).filter_map(|sent| Some(sent.queued?.at));
-        let youngest = queued_at.filter(|at| *at <= closed_at).fold(from, Duration::max);
+        let youngest = dated_at(queued_at.filter(|at| *at <= closed_at).fold(from, Duration::max));
         drop(history);
         self.note_end(call, youngest, timeout);
     }
