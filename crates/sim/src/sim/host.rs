@@ -413,7 +413,24 @@ async fn take_part(sim: Arc<Sim>, id: i32, membership: SimulatedMembership, mut 
     }
 }
 
+/// Each listener has its own acceptor, as in a real broker. A client that waits for max.connections must not delay the controller.
 async fn accept(sim: Arc<Sim>, id: i32, entry: RequestEntry, mut arrivals: UnboundedReceiver<Accepted>) {
+    let [(to_internal, internal), (to_clients, clients)] = [unbounded_channel(), unbounded_channel()];
+    let sorting = async move {
+        while let Some(arrival) = arrivals.recv().await {
+            let backlog = if arrival.port == INTERNAL_PORT { &to_internal } else { &to_clients };
+            let _listens = backlog.send(arrival);
+        }
+    };
+    tokio::join!(biased; sorting, accept_in_order(&sim, id, &entry, internal), accept_in_order(&sim, id, &entry, clients));
+}
+
+async fn accept_in_order(
+    sim: &Arc<Sim>,
+    id: i32,
+    entry: &RequestEntry,
+    mut arrivals: UnboundedReceiver<Accepted>,
+) {
     let mut connections = JoinSet::new();
     while let Some(Accepted { stream, peer, port }) = arrivals.recv().await {
         while connections.try_join_next().is_some() {}
@@ -425,7 +442,7 @@ async fn accept(sim: Arc<Sim>, id: i32, entry: RequestEntry, mut arrivals: Unbou
             }
         };
         let listener = if port == INTERNAL_PORT { INTERNAL } else { CLIENTS };
-        let tap = Box::new(ConnectionTap { sim: Arc::clone(&sim), id, peer });
+        let tap = Box::new(ConnectionTap { sim: Arc::clone(sim), id, peer });
         entry.accept(listener, (Box::new(stream), SocketAddr::from((ip, 1))), tap, &mut connections).await;
     }
 }
