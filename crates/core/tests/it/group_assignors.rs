@@ -170,11 +170,9 @@ fn check_sticky(
     let topics = sizes.iter().map(|(topic, size)| (Arc::clone(topic), (0..*size).map(|_| racks()).collect()));
     let topics: AssignableTopics = topics.collect();
     assert_valid_and_balanced(&members, sizes, &Assignor::Sticky.assign(&members, &topics));
-    // With racks, a member gives up distant partitions in each rebalance, as in Kafka.
-    if members.iter().any(|member| member.rack.is_some()) {
-        return;
-    }
-    for _ in 0..5 {
+    // With racks, a member gives up distant partitions in each rebalance, as in Kafka. That takes more rounds.
+    let has_racks = members.iter().any(|member| member.rack.is_some());
+    for _ in 0..if has_racks { 13 } else { 5 } {
         let assigned = Assignor::CooperativeSticky.assign(&members, &topics);
         if assigned.values().map(Vec::len).sum::<usize>() == sizes.values().sum::<i32>() as usize {
             return assert_valid_and_balanced(&members, sizes, &assigned);
@@ -198,6 +196,15 @@ fn consumer_90_sticky_ends_where_kafkas_does_not() {
         "m m5 - - -1 b -",
     ];
     check_sticky(members.map(member).into(), &[("a".into(), 7), ("b".into(), 21)].into(), ReplicaRacks::new);
+}
+
+/// With Kafka's assignor, `m1` gives up `a-2` and `a-3` in turns.
+#[test]
+fn consumer_90_cooperative_rebalances_end_if_the_balance_needs_distant_partitions() {
+    let members = ["m m1 - x 1 a a-2,a-4,a-5,a-6", "m m2 - y 1 a a-0,a-1", "m m3 - - 1 b b-0"];
+    let mut racks = "xxxxxxxy".chars().map(|rack| [rack.to_string().into()].into());
+    let sizes = [("a".into(), 7), ("b".into(), 1)].into();
+    check_sticky(members.map(member).into(), &sizes, || racks.next().expect("a rack for each partition"));
 }
 
 /// Some members own the partitions, and the others join. A few have racks, old claims, or claims of topics that they no longer read.

@@ -1,7 +1,7 @@
 //! The assignors decide which member reads which partition. These are the four assignors of the classic protocol.
 //!
 //! They return exactly the same assignments as Kafka's. Otherwise partitions would move when the group leader changes from a Java client to
-//! this one. The exceptions are rare groups in which Kafka's sticky assignors never end, or return to an unbalanced assignment.
+//! this one. The exceptions are rare groups in which Kafka's sticky assignors never end, rebalance for ever, or return to an unbalanced assignment.
 //!
 //! Start with [`Assignor`]. `sticky` is for members with the same topics, and `sticky_general` for all other groups.
 //!
@@ -64,11 +64,7 @@ impl Assignor {
             Self::Range => range::assign(members, topics),
             Self::RoundRobin => round_robin::assign(members, topics),
             Self::Sticky => sticky::assign(members, topics).assigned,
-            Self::CooperativeSticky => {
-                let mut balanced = sticky::assign(members, topics);
-                balanced.withhold_transferred(members);
-                balanced.assigned
-            }
+            Self::CooperativeSticky => sticky::assign_cooperatively(members, topics),
         };
         assigned.iter_mut().for_each(|partitions| partitions.sort_unstable());
         members.iter().map(|member| member.id.clone()).zip(assigned).collect()

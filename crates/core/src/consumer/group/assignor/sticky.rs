@@ -8,6 +8,9 @@ use super::{AssignableTopics, GroupMember, sticky_general};
 use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 
+/// A group that needs more rebalances than this to follow its racks is taken to need them for ever.
+const REBALANCES_MAX: usize = 8;
+
 /// A balanced assignment.
 #[derive(Debug, Default)]
 pub(super) struct StickyAssignment {
@@ -23,11 +26,13 @@ impl StickyAssignment {
     }
 
     /// Removes partitions with a new owner from the assignment, so that the old owner releases them first. The next rebalance assigns them.
-    pub(super) fn withhold_transferred(&mut self, members: &[GroupMember]) {
+    /// Returns whether there were any.
+    fn withhold_transferred(&mut self, members: &[GroupMember]) -> bool {
         let transferred = self.transferred.take().unwrap_or_else(|| self.moved_from(members));
         for assigned in &mut self.assigned {
             assigned.retain(|partition| !transferred.contains(partition));
         }
+        !transferred.is_empty()
     }
 
     /// The partitions that move from one member to another.
@@ -41,6 +46,48 @@ impl StickyAssignment {
         }
         given_up.intersection(&added).copied().cloned().collect()
     }
+}
+
+/// Returns the assignment without the partitions that their old owners must release first.
+///
+/// Each rebalance starts by taking from members the partitions without a replica in their rack, although the balance may need them there.
+/// Suppose that partitions 0 to 6 are all in the rack of member A, so that B must read three distant ones. Kafka's assignor takes 2 from A
+/// for B. In the next rebalance, it gives 2 back to A, which is near, and takes 3 instead, and so on for ever (consumer_90). So we compute
+/// the following rebalances in advance, and ignore the racks if those would not end.
+pub(super) fn assign_cooperatively(
+    members: &[GroupMember],
+    topics: &AssignableTopics,
+) -> Vec<Vec<TopicPartition>> {
+    let mut result = assign(members, topics);
+    if result.withhold_transferred(members)
+        && RackMatch::new(members, topics).is_used()
+        && !becomes_stable(members, &result.assigned, topics)
+    {
+        let without_racks =
+            Vec::from_iter(members.iter().map(|member| GroupMember { rack: None, ..member.clone() }));
+        return assign_cooperatively(&without_racks, topics);
+    }
+    result.assigned
+}
+
+/// Whether the rebalances that follow this assignment reach one that revokes nothing.
+fn becomes_stable(
+    members: &[GroupMember],
+    assigned: &[Vec<TopicPartition>],
+    topics: &AssignableTopics,
+) -> bool {
+    let (mut members, mut assigned) = (members.to_vec(), assigned.to_vec());
+    for _ in 1..REBALANCES_MAX {
+        for (member, owned) in members.iter_mut().zip(assigned) {
+            (member.owned, member.generation) = (owned, Some(0));
+        }
+        let mut next = assign(&members, topics);
+        if !next.withhold_transferred(&members) {
+            return true;
+        }
+        assigned = next.assigned;
+    }
+    false
 }
 
 pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> StickyAssignment {
