@@ -42,7 +42,7 @@ pub(super) fn close_timeout(plan: &ProducerPlan) -> Duration {
 
 pub(super) async fn run(ledger: Ledger) {
     let Ledger { sim, plan, .. } = &ledger;
-    let mut background = Vec::new();
+    let (mut background, mut writers) = (Vec::new(), Vec::new());
     let mut proof_deadline = None;
     let first_client = ledger.update_machine(|machine| machine.clients);
     loop {
@@ -56,8 +56,9 @@ pub(super) async fn run(ledger: Ledger) {
         let collector = spawn(Arc::clone(&session).collect(received));
         let mut writer = || Writer::new(&session, &producer, &handovers, chance.fork());
         let prover = writer();
+        writers.retain(|task: &JoinHandle<()>| !task.is_finished());
         for _ in 0..plan.tasks {
-            spawn(writer().run());
+            writers.push(spawn(writer().run()));
         }
         let ending = wait_for_ending(&session, &mut chance).await;
         let has_failed = session.is_over();
@@ -80,15 +81,20 @@ pub(super) async fn run(ledger: Ledger) {
         }
         sleep(chance.time(ms(1), ms(300))).await;
     }
-    // A dropped producer may still be delivering its records.
+    // A dropped producer may still be delivering its records, and a writer whose `send` waits still holds a clone of it.
     let expired_at = sim.now() + close_timeout(plan);
-    let is_busy = || Process::current().has_connections() || has_unanswered_records(&ledger, first_client);
+    let is_busy = || {
+        !writers.iter().all(JoinHandle::is_finished)
+            || Process::current().has_connections()
+            || has_unanswered_records(&ledger, first_client)
+    };
     while !background.is_empty() && is_busy() && sim.now() < expired_at {
         sleep(ms(500)).await;
     }
     for collector in background {
         let _panic_is_reported = collector.await;
     }
+    drop(writers);
     // The tasks of the connections end a moment after their driver.
     sleep(ms(100)).await;
     ledger.update_machine(|machine| machine.memory.at_end = held_bytes());
