@@ -161,7 +161,8 @@ fn assert_valid_and_balanced(
     }
 }
 
-/// Checks both sticky assignors. The cooperative one needs a second rebalance for the partitions that move.
+/// Checks both sticky assignors. The cooperative one needs a second rebalance for the partitions that move. A member whose id ends in
+/// `eager` gives up all its partitions in each one.
 fn check_sticky(
     mut members: Vec<GroupMember>,
     sizes: &BTreeMap<Arc<str>, i32>,
@@ -179,6 +180,9 @@ fn check_sticky(
         }
         for member in &mut members {
             (member.owned, member.generation) = (assigned[&member.id].clone(), Some(9));
+            if member.id.ends_with("eager") {
+                member.owned.clear();
+            }
         }
     }
     panic!("the rebalances do not end: {members:?}");
@@ -198,13 +202,20 @@ fn consumer_90_sticky_ends_where_kafkas_does_not() {
     check_sticky(members.map(member).into(), &[("a".into(), 7), ("b".into(), 21)].into(), ReplicaRacks::new);
 }
 
-/// With Kafka's assignor, `m1` gives up `a-2` and `a-3` in turns.
+/// If the racks always counted, `m0` would give up `o-2` and `o-3` in turns.
 #[test]
 fn consumer_90_cooperative_rebalances_end_if_the_balance_needs_distant_partitions() {
-    let members = ["m m1 - x 1 a a-2,a-4,a-5,a-6", "m m2 - y 1 a a-0,a-1", "m m3 - - 1 b b-0"];
-    let mut racks = "xxxxxxxy".chars().map(|rack| [rack.to_string().into()].into());
-    let sizes = [("a".into(), 7), ("b".into(), 1)].into();
-    check_sticky(members.map(member).into(), &sizes, || racks.next().expect("a rack for each partition"));
+    let members = [
+        "m m0 - x 1 o o-3,o-4,o-5,o-6",
+        "m m1 - z 1 e e-0,e-1,e-2,e-4,e-6",
+        "m m2 - y 1 e,o e-3,e-5,e-7,e-13",
+        "m m3 - - 1 e e-14,e-15,e-16,e-17,e-18",
+        "m m4 - - 1 e e-8,e-9,e-10,e-11,e-12",
+        "m m5-eager - y 1 o -",
+    ];
+    let mut racks_of_e = std::iter::repeat_n(ReplicaRacks::from(["x".into()]), 19);
+    let racks = || racks_of_e.next().unwrap_or_else(|| ["x".into(), "y".into()].into());
+    check_sticky(members.map(member).into(), &[("e".into(), 19), ("o".into(), 7)].into(), racks);
 }
 
 /// Some members own the partitions, and the others join. A few have racks, old claims, or claims of topics that they no longer read.

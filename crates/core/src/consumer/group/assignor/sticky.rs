@@ -51,9 +51,9 @@ impl StickyAssignment {
 /// Returns the assignment without the partitions that their old owners must release first.
 ///
 /// Each rebalance starts by taking from members the partitions without a replica in their rack, although the balance may need them there.
-/// Suppose that partitions 0 to 6 are all in the rack of member A, so that B must read three distant ones. Kafka's assignor takes 2 from A
-/// for B. In the next rebalance, it gives 2 back to A, which is near, and takes 3 instead, and so on for ever (consumer_90). So we compute
-/// the following rebalances in advance, and ignore the racks if those would not end.
+/// Such a member looks empty, and gets the free partitions that were meant for another one. When its distant partitions return to it, the
+/// balance needs another revocation. With Kafka's assignor, that can repeat for ever (consumer_90). So we compute the following rebalances
+/// in advance, and ignore the racks if those would not end.
 pub(super) fn assign_cooperatively(
     members: &[GroupMember],
     topics: &AssignableTopics,
@@ -71,15 +71,20 @@ pub(super) fn assign_cooperatively(
 }
 
 /// Whether the rebalances that follow this assignment reach one that revokes nothing.
+///
+/// A member that also offers an eager assignor, as during an upgrade, joins without partitions each time. The leader cannot see its
+/// assignors, so it assumes that of each member that has a generation but no partitions.
 fn becomes_stable(
     members: &[GroupMember],
     assigned: &[Vec<TopicPartition>],
     topics: &AssignableTopics,
 ) -> bool {
+    let are_eager =
+        Vec::from_iter(members.iter().map(|member| member.generation.is_some() && member.owned.is_empty()));
     let (mut members, mut assigned) = (members.to_vec(), assigned.to_vec());
     for _ in 1..REBALANCES_MAX {
-        for (member, owned) in members.iter_mut().zip(assigned) {
-            (member.owned, member.generation) = (owned, Some(0));
+        for ((member, owned), is_eager) in members.iter_mut().zip(assigned).zip(&are_eager) {
+            (member.owned, member.generation) = (if *is_eager { Vec::new() } else { owned }, Some(0));
         }
         let mut next = assign(&members, topics);
         if !next.withhold_transferred(&members) {
