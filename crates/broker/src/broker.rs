@@ -100,8 +100,8 @@ impl Broker {
         Self::start_on(config, data_dir, RegistryOwner::Alone, faults).await
     }
 
-    /// Like [`start`](Self::start), for a broker of a cluster with a shared registry. When this returns, the broker accepts requests; the
-    /// controller then sends its partitions.
+    /// Like [`start`](Self::start), for a broker of a cluster with a shared registry. When this returns, the broker accepts connections.
+    /// It answers clients as soon as the controller has sent it the metadata.
     pub(crate) async fn start_in(
         config: BrokerConfig,
         registry: Arc<ClusterRegistry>,

@@ -20,6 +20,8 @@ pub struct MetadataCache {
     update_lock: Mutex<()>,
     /// Notified when a topic was deleted.
     topics_deleted: Notify,
+    /// Notified after each update.
+    updated: Notify,
 }
 
 impl MetadataCache {
@@ -30,6 +32,7 @@ impl MetadataCache {
             snapshot: ArcSwap::from_pointee(MetadataSnapshot::new(cluster_id)),
             update_lock: Mutex::new(()),
             topics_deleted: Notify::new(),
+            updated: Notify::new(),
         }
     }
 
@@ -56,10 +59,23 @@ impl MetadataCache {
         let is_any_gone =
             update.topics.iter().any(|topic| before.topic(&topic.name).is_some_and(|old| is_gone(old.id)));
         self.snapshot.store(Arc::new(next));
+        self.updated.notify_waiters();
         if is_any_gone {
             self.topics_deleted.notify_one();
         }
         Ok(())
+    }
+
+    /// Whether a controller has sent its first update, which has all brokers and all topics.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.load().controller_id.is_some()
+    }
+
+    pub(crate) async fn wait_until_loaded(&self) {
+        let updated = self.updated.notified();
+        if !self.is_loaded() {
+            updated.await;
+        }
     }
 
     /// Waits until a topic was deleted since the last call, even if there is a new one with its name. For one waiter.

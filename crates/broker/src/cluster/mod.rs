@@ -446,8 +446,8 @@ impl EmbeddedCluster {
         self.runtime.run(broker.shutdown()).await.map_err(|source| ClusterError::Broker { id, source })
     }
 
-    /// Starts a broker that was killed or stopped, with the same data and ports. When this returns, the broker accepts requests; the
-    /// controller then sends its partitions. Waits if the broker is being stopped or restarted.
+    /// Starts a broker that was killed or stopped, with the same data and ports. When this returns, the broker accepts connections. It
+    /// answers clients as soon as the controller has sent it the metadata. Waits if the broker is being stopped or restarted.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`], [`ClusterError::StillRunning`], [`ClusterError::Unreachable`] in a

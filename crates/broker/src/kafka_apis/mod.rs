@@ -120,6 +120,9 @@ pub(crate) use self::selected_topics::APIS_WITH_TOPICS;
 /// Number of partitions from which on encoding a metadata response takes longer than a switch to another thread.
 const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
+/// How long a client's request waits for the broker's first metadata. Its client has given up by then (`request.timeout.ms`).
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// All supported APIs.
 static APIS: &[ApiRow] = &[
     produce::API,
@@ -275,43 +278,8 @@ impl KafkaApis {
         ))
     }
 
-    /// Whether a small request may have a response so large that creating it would occupy a runtime thread for too long. A client can send
-    /// hundreds of them at once.
-    fn may_have_large_response(&self, api: ApiKey) -> bool {
-        match api {
-            ApiKey::OffsetFetch
-            | ApiKey::DescribeGroups
-            | ApiKey::ConsumerGroupDescribe
-            | ApiKey::ShareGroupDescribe
-            | ApiKey::ListGroups
-            | ApiKey::ListTransactions
-            | ApiKey::DeleteAcls => true,
-            ApiKey::Metadata => {
-                let snapshot = self.broker.metadata_cache.load();
-                let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());
-                let sum =
-                    |sum, partitions| Some(sum + partitions).filter(|sum| *sum < LARGE_RESPONSE_PARTITIONS);
-                partitions.try_fold(0, sum).is_none()
-            }
-            _ => false,
-        }
-    }
-}
-
-impl RequestHandler for KafkaApis {
-    fn client_quotas(&self) -> Option<&Arc<ClientQuotaManager>> {
-        Some(&self.broker.quotas)
-    }
-
-    fn handle(
-        &self,
-        session: Arc<ConnectionSession>,
-        frame: Bytes,
-    ) -> BoxFuture<'_, Result<Reply, CloseReason>> {
-        let (row, context, mut body) = match self.parse_request(session, frame) {
-            Ok(opened) => opened,
-            Err(reason) => return Box::pin(ready(Err(reason))),
-        };
+    /// Starts to handle a request, with its intercept and its quota.
+    fn serve(&self, row: &'static ApiRow, context: RequestContext, mut body: Decoder) -> Serving {
         if !row.versions.contains(context.version()) {
             return Box::pin(ready(api_versions::unsupported(&context)));
         }
@@ -346,6 +314,59 @@ impl RequestHandler for KafkaApis {
             serving = Box::pin(throttling::serve_timed(quota, serving));
         }
         if is_large { Box::pin(self.large_requests.clone().serve(serving)) } else { serving }
+    }
+
+    /// Whether a small request may have a response so large that creating it would occupy a runtime thread for too long. A client can send
+    /// hundreds of them at once.
+    fn may_have_large_response(&self, api: ApiKey) -> bool {
+        match api {
+            ApiKey::OffsetFetch
+            | ApiKey::DescribeGroups
+            | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::ListGroups
+            | ApiKey::ListTransactions
+            | ApiKey::DeleteAcls => true,
+            ApiKey::Metadata => {
+                let snapshot = self.broker.metadata_cache.load();
+                let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());
+                let sum =
+                    |sum, partitions| Some(sum + partitions).filter(|sum| *sum < LARGE_RESPONSE_PARTITIONS);
+                partitions.try_fold(0, sum).is_none()
+            }
+            _ => false,
+        }
+    }
+}
+
+impl RequestHandler for KafkaApis {
+    fn client_quotas(&self) -> Option<&Arc<ClientQuotaManager>> {
+        Some(&self.broker.quotas)
+    }
+
+    fn handle(
+        &self,
+        session: Arc<ConnectionSession>,
+        frame: Bytes,
+    ) -> BoxFuture<'_, Result<Reply, CloseReason>> {
+        let (row, context, body) = match self.parse_request(session, frame) {
+            Ok(opened) => opened,
+            Err(reason) => return Box::pin(ready(Err(reason))),
+        };
+        // Until the controller's first UpdateMetadata, this broker would tell a client that no topic exists, and librdkafka then fails
+        // its records for good. Kafka accepts no connection until then. We hold back requests instead, because the controller's own
+        // must get through on any listener. The controller sends the roles before the metadata, so those have arrived too.
+        if context.session.is_broker || row.is_for_brokers || self.broker.metadata_cache.is_loaded() {
+            return self.serve(row, context, body);
+        }
+        Box::pin(async move {
+            let loaded =
+                tokio::time::timeout(STARTUP_TIMEOUT, self.broker.metadata_cache.wait_until_loaded());
+            loaded
+                .await
+                .map_err(|_| CloseReason("this broker has no metadata from a controller yet".to_owned()))?;
+            self.serve(row, context, body).await
+        })
     }
 }
 

@@ -12,6 +12,7 @@ mod groups;
 mod hanging_disk;
 mod kafka_settings;
 mod lifecycle;
+mod like_kafka;
 mod listeners;
 mod open_files;
 mod produce_and_fetch;
