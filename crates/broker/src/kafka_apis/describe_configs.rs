@@ -31,7 +31,7 @@ fn handle(
         match ConfigTarget::authorize(context, &rights, AclOperation::DescribeConfigs, (resource_type, name))?
         {
             ConfigTarget::Topic => {
-                check_topic(context, name).map(|()| helper.topic(helper.snapshot.topic_settings(name)))
+                check_topic(&helper, name).map(|()| helper.topic(helper.snapshot.topic_settings(name)))
             }
             ConfigTarget::Broker(id) => Ok(helper.broker(id)),
             ConfigTarget::Loggers => Ok(ConfigHelper::loggers()),
@@ -58,9 +58,9 @@ fn handle(
     }
 }
 
-fn check_topic(context: &RequestContext, name: &str) -> Result<(), ControllerError> {
+fn check_topic(helper: &ConfigHelper<'_>, name: &str) -> Result<(), ControllerError> {
     validate_topic_name(name).or_else(|message| refuse(ErrorCode::INVALID_TOPIC_EXCEPTION, message))?;
-    match context.broker.metadata_cache.load().topic(name) {
+    match helper.snapshot.cluster.topics.get(name) {
         Some(_) => Ok(()),
         None => {
             refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition.")

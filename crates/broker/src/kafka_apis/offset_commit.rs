@@ -171,7 +171,14 @@ pub(super) fn known_topic(
         None => name,
     };
     rights.authorize(AclOperation::Read, Resource::Topic(name))?;
-    snapshot.topic(name).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+    // The coordinator goes by the saved state, and writes no offset for a topic that was deleted there. The metadata cache can be
+    // older. If it alone decided, such a commit would succeed without being written.
+    let saved_id = context.broker.configs.load().cluster.topics.get(name).map(|topic| topic.id);
+    match snapshot.topic(name) {
+        Some(topic) if Some(topic.id) == saved_id => Ok(Arc::clone(topic)),
+        _ if id.is_some() => Err(ErrorCode::UNKNOWN_TOPIC_ID),
+        _ => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+    }
 }
 
 /// The response to a request that fails as a whole.

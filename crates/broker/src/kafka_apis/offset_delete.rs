@@ -22,7 +22,7 @@ async fn handle(
     request: OffsetDeleteRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let snapshot = context.broker.metadata_cache.snapshot();
+    let cluster = context.broker.registry.cluster_state();
     let asked: Vec<(String, Vec<i32>)> = request
         .topics
         .into_iter()
@@ -38,8 +38,7 @@ async fn handle(
             Err(error_code) => return OffsetDeleteResponse { error_code, ..Default::default() },
         };
         let topics = asked.into_iter().map(|(name, partitions)| {
-            let exists =
-                |partition| snapshot.topic(&name).is_some_and(|topic| topic.partition(partition).is_some());
+            let exists = |partition| cluster.partition(&name, partition).is_some();
             let outcome = allowed.get(&name).copied().unwrap_or(ErrorCode::NONE);
             let partitions = partitions.into_iter().map(|partition_index| OffsetDeleteResponsePartition {
                 partition_index,

@@ -18,7 +18,6 @@ use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::FetchedOffsets;
 use crate::coordinator::runtime::PendingResponse;
-use crate::metadata_cache::MetadataSnapshot;
 use crate::network::{CloseReason, Reply};
 
 pub(super) const API: ApiRow = row!(OffsetFetchRequest, 1..=10, replies, [rights], error_response);
@@ -52,7 +51,7 @@ async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
-    let snapshot = context.broker.metadata_cache.snapshot();
+
     if version >= SEVERAL_GROUPS_VERSION {
         let mut fetches = Vec::new();
         for group in distinct(request.groups, |group| group.group_id.clone()) {
@@ -70,9 +69,7 @@ async fn handle(
             let mut groups = Vec::with_capacity(fetches.len());
             for (group_id, fetch) in fetches {
                 let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
-                    Ok(offsets) => {
-                        (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
-                    }
+                    Ok(offsets) => (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets)),
                     Err(code) => (code, Vec::new()),
                 };
                 groups.push(OffsetFetchResponseGroup { group_id, topics, error_code });
@@ -90,9 +87,7 @@ async fn handle(
     let fetch = start_fetch(&context, &rights, request.group_id, None, requested).await;
     Ok(context.reply_later(async move {
         let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
-            Ok(offsets) => {
-                (ErrorCode::NONE, committed(&snapshot, &rights, version, fetch.requested, &offsets))
-            }
+            Ok(offsets) => (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets)),
             Err(code) if version < GROUP_ERROR_VERSION => {
                 (ErrorCode::NONE, all_failed(fetch.requested.unwrap_or_default(), code))
             }
@@ -174,13 +169,12 @@ async fn start_fetch(
 
 /// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are left out.
 fn committed(
-    snapshot: &MetadataSnapshot,
     rights: &Rights,
     version: i16,
     requested: Option<Vec<RequestedTopic>>,
     offsets: &FetchedOffsets,
 ) -> Vec<OffsetFetchResponseTopics> {
-    let requested = requested.unwrap_or_else(|| all(snapshot, rights, version, offsets));
+    let requested = requested.unwrap_or_else(|| all(rights, offsets));
     // By topic, because a copy of a long name for each partition could take gigabytes.
     let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
@@ -196,22 +190,16 @@ fn committed(
     topics.collect()
 }
 
-/// Returns all partitions with committed offsets. From version 10, it leaves out deleted topics, because they
-/// have no id.
-fn all(
-    snapshot: &MetadataSnapshot,
-    rights: &Rights,
-    version: i16,
-    offsets: &FetchedOffsets,
-) -> Vec<RequestedTopic> {
+/// Returns all partitions with committed offsets.
+fn all(rights: &Rights, offsets: &FetchedOffsets) -> Vec<RequestedTopic> {
     let visible = offsets.committed.iter().filter(|(topic, _)| rights.can_describe_topic(topic));
     let requested = visible.map(|(topic, partitions)| RequestedTopic {
         topic: Ok(topic.clone()),
         name: topic.clone(),
-        topic_id: snapshot.topic(topic).map_or(Uuid::ZERO, |topic| topic.id),
+        topic_id: offsets.topic_ids.get(topic).copied().unwrap_or_default(),
         partitions: partitions.keys().copied().collect(),
     });
-    requested.filter(|topic| version < TOPIC_ID_VERSION || !topic.topic_id.is_zero()).collect()
+    requested.collect()
 }
 
 /// `topic_id` is the one in the request, if that has ids.

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use milena_broker::EmbeddedCluster;
-use milena_protocol::messages::{MetadataRequest, MetadataResponse};
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
+use milena_protocol::messages::{
+    DeleteTopicsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::support::{Client, SOON};
@@ -31,4 +34,33 @@ async fn like_kafka_01_restarted_broker_answers_only_when_it_has_the_metadata() 
     cluster.resume(1).unwrap();
     let (_, response) = client.receive::<MetadataResponse>(ApiKey::Metadata, 12).await;
     assert_eq!((response.brokers.len(), response.topics[0].error_code), (2, ErrorCode::NONE));
+}
+
+async fn commit(client: &mut Client, partition_index: i32, retention_time_ms: i64) -> ErrorCode {
+    let partition =
+        OffsetCommitRequestPartition { partition_index, committed_offset: 7, ..Default::default() };
+    let topic =
+        OffsetCommitRequestTopic { name: "t".into(), partitions: vec![partition], ..Default::default() };
+    let request = OffsetCommitRequest {
+        group_id: "g".into(),
+        retention_time_ms,
+        topics: vec![topic],
+        ..Default::default()
+    };
+    client.call(4, &request).await.topics[0].partitions[0].error_code
+}
+
+#[tokio::test]
+async fn like_kafka_02_commit_for_a_deleted_topic_fails_on_a_broker_with_old_metadata() {
+    let cluster = EmbeddedCluster::builder().brokers(1).session_timeout(SOON).start().await.unwrap();
+    cluster.create_topic("t", 1, 1).await.unwrap();
+    let mut client = connect(&cluster, 1).await;
+    client.coordinator("g").await;
+    assert_eq!(commit(&mut client, 0, -1).await, ErrorCode::NONE);
+
+    let updates = Intercept::on(ApiKey::UpdateMetadata).with_brokers();
+    let _delayed = cluster.intercept(updates, InterceptAction::delay(SOON)).unwrap();
+    client.call(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() }).await;
+    assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(commit(&mut client, 0, -1).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }

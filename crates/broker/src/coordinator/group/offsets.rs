@@ -71,7 +71,7 @@ pub(super) fn commit(
     }
     if checked.is_ok() {
         for (topic, partition, offset) in offsets {
-            // The topic may have been deleted since the request was checked.
+            // If the topic was deleted since the request was checked, the commit counts as earlier than that deletion.
             if is_of_existing_topic(context.cluster, &topic, &offset) {
                 let key = OffsetCommitKey { group: group.clone(), topic, partition };
                 context.write(GroupRecord::Offset(key, Some(offset)));
