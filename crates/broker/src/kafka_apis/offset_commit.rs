@@ -1,8 +1,8 @@
 //! OffsetCommit (key 8), versions 2 to 10.
 //!
 //! Supported: commits of group members and of consumers without a group; topics by name, and by id from version 10. The response is
-//! sent when all in-sync replicas have the offsets. Not supported: `retention_time_ms` of versions 2 to 4. Offsets always expire
-//! after offsets.retention.minutes.
+//! sent when all in-sync replicas have the offsets. The `retention_time_ms` of versions 2 to 4 replaces
+//! offsets.retention.minutes.
 
 use std::sync::Arc;
 
@@ -34,6 +34,10 @@ async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let version = context.version();
+    let expire_timestamp = match request.retention_time_ms {
+        -1 => -1,
+        retention_ms => context.broker.clock.now_ms().saturating_add(retention_ms).max(0),
+    };
     let mut accepted = Vec::new();
     let mut topics = Vec::new();
     for topic in request.topics {
@@ -49,6 +53,7 @@ async fn handle(
                 offset: partition.committed_offset,
                 leader_epoch: partition.committed_leader_epoch,
                 metadata: partition.committed_metadata.unwrap_or_default(),
+                expire_timestamp,
                 ..Default::default()
             };
             let error_code = accept_offset(&context, &known, number, offset, &mut accepted);

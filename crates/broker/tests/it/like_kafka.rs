@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
+use milena_broker::{Broker, BrokerConfig, EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::messages::{
     DeleteTopicsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetFetchRequest,
 };
 use milena_protocol::{ApiKey, ErrorCode};
 
-use crate::support::{Client, SOON};
+use crate::support::{Client, SOON, eventually, start};
 
 async fn connect(cluster: &EmbeddedCluster, id: usize) -> Client {
     Client::connect(cluster.bootstrap().split(',').nth(id - 1).unwrap().parse().unwrap()).await
@@ -63,4 +63,29 @@ async fn like_kafka_02_commit_for_a_deleted_topic_fails_on_a_broker_with_old_met
     client.call(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() }).await;
     assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::NONE);
     assert_eq!(commit(&mut client, 0, -1).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+}
+
+#[tokio::test]
+async fn like_kafka_03_offset_expires_after_the_retention_time_of_its_commit() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path()).await;
+    let mut client = Client::to(&broker).await;
+    client.create_topic("t", 3, &[]).await;
+    client.coordinator("g").await;
+    for (partition, retention_ms) in [(0, 1), (1, -1), (2, i64::MAX)] {
+        assert_eq!(commit(&mut client, partition, retention_ms).await, ErrorCode::NONE);
+    }
+    drop(broker);
+
+    let mut config = BrokerConfig::new(dir.path());
+    config.set("offsets.retention.check.interval.ms", "5").unwrap();
+    let broker = Broker::start(config).await.unwrap();
+    let mut client = Client::to(&broker).await;
+    let request = OffsetFetchRequest { group_id: "g".into(), topics: None, ..Default::default() };
+    eventually(async || {
+        let partitions = client.call(7, &request).await.topics.remove(0).partitions;
+        let left = Vec::from_iter(partitions.iter().map(|partition| partition.partition_index));
+        if left == [1, 2] { Ok(()) } else { Err(format!("partitions with offsets: {left:?}")) }
+    })
+    .await;
 }

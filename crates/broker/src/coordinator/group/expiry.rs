@@ -72,7 +72,6 @@ fn lost_offsets(
 ) -> Vec<GroupRecord> {
     let is_live = context.transient.classic.contains_key(group_id) || group.has_consumer_members();
     let retention_ms = i64::try_from(context.config.broker.offsets_retention.as_millis()).unwrap_or(i64::MAX);
-    let expired_before = context.now_ms.saturating_sub(retention_ms);
     let retention = match cleanup {
         Cleanup::DeletedTopics => Retention::Never,
         Cleanup::Expiry => Retention::of(group, is_live),
@@ -91,16 +90,18 @@ fn lost_offsets(
                 partition: *partition,
             };
             let exists = is_of_existing_topic(context.cluster, topic, offset);
-            if !exists || retention.is_over(topic, offset, expired_before) {
+            if !exists || retention.is_over(topic, offset, retention_ms, context.now_ms) {
                 records.push(GroupRecord::Offset(key(), None));
                 continue;
             }
             stays = true;
-            if let Some(existing) = context.cluster.topics.get(topic).filter(|_| offset.topic_id.is_zero()) {
+            if offset.topic_id.is_zero()
+                && offset.expire_timestamp < 0
+                && let Some(existing) = context.cluster.topics.get(topic)
+            {
                 // An earlier version wrote this offset without a topic id. Add the id, so that a later topic
-                // of the same name does not inherit the offset.
-                let offset =
-                    OffsetCommitValue { topic_id: existing.id, expire_timestamp: -1, ..offset.clone() };
+                // of the same name does not inherit the offset. The record of an offset with an expiry time has no room for an id.
+                let offset = OffsetCommitValue { topic_id: existing.id, ..offset.clone() };
                 records.push(GroupRecord::Offset(key(), Some(offset)));
             }
         }
@@ -146,14 +147,17 @@ impl Retention {
         }
     }
 
-    fn is_over(&self, topic: &str, offset: &OffsetCommitValue, expired_before: i64) -> bool {
+    fn is_over(&self, topic: &str, offset: &OffsetCommitValue, retention_ms: i64, now_ms: i64) -> bool {
         let since = match self {
             Self::Never => return false,
             Self::FromCommitUnless(subscribed) if subscribed.contains(topic) => return false,
             Self::Since(at) => offset.commit_timestamp.max(*at),
             Self::FromCommit | Self::FromCommitUnless(_) => offset.commit_timestamp,
         };
-        since <= expired_before
+        match offset.expire_timestamp {
+            ..0 => since <= now_ms.saturating_sub(retention_ms),
+            expires_at => expires_at <= now_ms,
+        }
     }
 }
 

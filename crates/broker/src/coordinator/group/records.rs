@@ -19,6 +19,8 @@ use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
 
 /// The version that Kafka writes. It is the first one with a topic id.
 const OFFSET_VERSION: i16 = 4;
+/// The only version with an expiry time. Kafka writes it for a commit with a retention time.
+const EXPIRING_OFFSET_VERSION: i16 = 1;
 /// The version that Kafka writes.
 const GROUP_METADATA_VERSION: i16 = 3;
 /// All values of consumer groups have only this version.
@@ -47,6 +49,9 @@ impl GroupRecord {
 impl CoordinatorRecord for GroupRecord {
     fn encode(&self) -> Result<EncodedRecord, EncodeError> {
         match self {
+            Self::Offset(key, Some(value)) if value.expire_timestamp >= 0 => {
+                encode(key, Some(value), EXPIRING_OFFSET_VERSION)
+            }
             Self::Offset(key, value) => encode(key, value.as_ref(), OFFSET_VERSION),
             Self::Classic(key, value) => encode(key, value.as_ref(), GROUP_METADATA_VERSION),
             Self::Consumer(group_id, record) => encode_consumer(group_id.clone(), record),
