@@ -166,10 +166,8 @@ pub struct Choice<T: 'static> {
 }
 
 /// `true` or `false`, in any case, as in Kafka.
-pub const BOOLEAN: Choice<bool> = LOWERCASE_BOOLEAN.in_any_case();
-/// `true` or `false`, for values that are also saved as text and read with [`str::parse`].
-pub const LOWERCASE_BOOLEAN: Choice<bool> =
-    Choice { config_type: ConfigType::Boolean, ..one_of(&[("true", true), ("false", false)]) };
+pub const BOOLEAN: Choice<bool> =
+    Choice { config_type: ConfigType::Boolean, ..one_of(&[("true", true), ("false", false)]) }.in_any_case();
 
 /// Exactly one of these names.
 pub const fn one_of<T>(options: &'static [(&'static str, T)]) -> Choice<T> {

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use milena_protocol::records::TimestampType;
-use milena_settings::form::{Choice, Custom, LOWERCASE_BOOLEAN, TEXT, int, list_items, long, one_of};
+use milena_settings::form::{BOOLEAN, Choice, Custom, TEXT, int, list_items, long, one_of};
 use milena_settings::{ConfigType, Settings as _, settings};
 
 use crate::error::{Result, StorageError};
@@ -91,7 +91,7 @@ settings! {
     /// Whether a new segment's file is preallocated.
     ///
     /// Ignored.
-    "preallocate" preallocate: bool = false, LOWERCASE_BOOLEAN, broker("log.preallocate");
+    "preallocate" preallocate: bool = false, BOOLEAN, broker("log.preallocate");
     /// Size of a partition in bytes above which old segments are deleted.
     "retention.bytes" retention_bytes: i64 = -1, long(0..).or_unlimited(), broker("log.retention.bytes"), remembered;
     /// Age in milliseconds at which old segments are deleted.
@@ -107,7 +107,7 @@ settings! {
     /// Age in milliseconds at which a segment is rolled, even if it is not full.
     "segment.ms" segment_ms: i64 = 7 * DAY_MS, long(1..), broker("log.roll.ms"), remembered;
     /// Whether a replica that is not in sync may become the leader, losing records.
-    "unclean.leader.election.enable" unclean_leader_election_enable: bool = false, LOWERCASE_BOOLEAN;
+    "unclean.leader.election.enable" unclean_leader_election_enable: bool = false, BOOLEAN;
 }
 
 const CLEANUP_POLICY: Custom<CleanupPolicy> = Custom {

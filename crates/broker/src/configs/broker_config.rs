@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use milena_protocol::host_port::bare_host;
 use milena_security::SecurityProtocol;
-use milena_settings::form::{Choice, Custom, LOWERCASE_BOOLEAN, Optional, TEXT, int, long, millis, one_of};
+use milena_settings::form::{BOOLEAN, Choice, Custom, Optional, TEXT, int, long, millis, one_of};
 use milena_settings::{ConfigType, Settings as _, settings};
 use milena_storage::fs::{OpenFileCache, RealFileSystem, SharedFileSystem};
 use milena_storage::{FsyncPolicy, LogConfig};
@@ -94,7 +94,7 @@ settings! {
     /// The broker's rack.
     "broker.rack" rack: Option<String> = None, Optional(TEXT, &[]);
     /// Create topics that clients ask for.
-    "auto.create.topics.enable" auto_create_topics: bool = true, LOWERCASE_BOOLEAN;
+    "auto.create.topics.enable" auto_create_topics: bool = true, BOOLEAN;
     /// Number of partitions of new topics, if the request has none.
     "num.partitions" num_partitions: i32 = 1, int(1..);
     /// Replication factor of new topics, if the request has none.
@@ -110,11 +110,11 @@ settings! {
     /// Segment size of __consumer_offsets: small, for fast compaction and loading.
     "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1..), remembered;
     /// Whether topics can be deleted.
-    "delete.topic.enable" delete_topics: bool = true, LOWERCASE_BOOLEAN, remembered;
+    "delete.topic.enable" delete_topics: bool = true, BOOLEAN, remembered;
     /// Maximum number of partitions in a response of DescribeTopicPartitions.
     "max.request.partition.size.limit" max_request_partition_size_limit: usize = 2_000, int(1..);
     /// Whether the controller moves leaderships back to the preferred replicas.
-    "auto.leader.rebalance.enable" auto_leader_rebalance: bool = true, LOWERCASE_BOOLEAN;
+    "auto.leader.rebalance.enable" auto_leader_rebalance: bool = true, BOOLEAN;
     /// Seconds between two checks for leaders that are not the preferred ones.
     "leader.imbalance.check.interval.seconds" leader_imbalance_check_interval: Duration = Duration::from_mins(5), long(1..).seconds();
     /// Allowed percentage of partitions that are not led by their preferred leader.
@@ -136,7 +136,7 @@ settings! {
     /// Milliseconds between two searches for logs to compact.
     "log.cleaner.backoff.ms" log_cleaner_backoff: Duration = Duration::from_secs(15), millis(0..), dynamic, remembered;
     /// Whether logs are compacted.
-    "log.cleaner.enable" log_cleaner_enable: bool = true, LOWERCASE_BOOLEAN, remembered;
+    "log.cleaner.enable" log_cleaner_enable: bool = true, BOOLEAN, remembered;
     /// Milliseconds after which a follower that has not caught up leaves the in-sync replicas.
     "replica.lag.time.max.ms" replica_lag_time_max: Duration = DEFAULT_REPLICA_LAG_TIME_MAX, millis(1..);
     /// How a leader chooses the replica that a consumer reads from.
@@ -347,11 +347,11 @@ settings! {
     /// Milliseconds after which an unused transactional id is removed.
     "transactional.id.expiration.ms" id_expiration: Duration = Duration::from_hours(7 * 24), millis(1..), remembered;
     /// Whether leaders ask the coordinator before the first batch of a transaction.
-    "transaction.partition.verification.enable" partition_verification: bool = true, LOWERCASE_BOOLEAN, dynamic;
+    "transaction.partition.verification.enable" partition_verification: bool = true, BOOLEAN, dynamic;
     /// Whether producers can take part in a two-phase commit.
     ///
     /// It also makes the broker offer the unstable version 6 of InitProducerId (KIP-939).
-    "transaction.two.phase.commit.enable" two_phase_commit: bool = false, LOWERCASE_BOOLEAN;
+    "transaction.two.phase.commit.enable" two_phase_commit: bool = false, BOOLEAN;
     /// Longest pause between two tries to add a partition to a transaction.
     "add.partitions.to.txn.retry.backoff.ms" add_partitions_backoff: Duration = Duration::from_millis(20), millis(1..);
     /// Milliseconds for which a leader tries to add a partition to a transaction.
@@ -386,7 +386,7 @@ settings! {
     /// For example `User:admin`.
     "super.users" super_users: Vec<String> = Vec::new(), SUPER_USERS;
     /// Whether a resource that no ACL matches is open to all clients.
-    "allow.everyone.if.no.acl.found" allow_everyone_if_no_acl_found: bool = false, LOWERCASE_BOOLEAN;
+    "allow.everyone.if.no.acl.found" allow_everyone_if_no_acl_found: bool = false, BOOLEAN;
 }
 
 /// The value of `authorizer.class.name` that turns the authorizer on.

@@ -1,7 +1,7 @@
 //! Sets and reads the settings of a [`BrokerConfig`] by name, also while the broker runs (KIP-226). Kafka: `DynamicBrokerConfig`.
 
 use milena_settings::form::list_items;
-use milena_settings::{ConfigType, Row, Settings as _, Value};
+use milena_settings::{Row, Settings as _, Value};
 use milena_storage::LogConfig;
 
 use super::broker_config::{BrokerConfig, ThrottleConfig};
@@ -111,9 +111,7 @@ impl BrokerConfig {
     /// # Errors
     /// [`BrokerError::InvalidConfig`] for an invalid value, and for an unknown name that looks like a security setting.
     pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
-        let is_boolean =
-            self.describe(name).is_some_and(|(_, value)| value.config_type == ConfigType::Boolean);
-        let lowercase = (is_boolean || name.contains(".allow.unverified.")).then(|| value.to_lowercase());
+        let lowercase = name.contains(".allow.unverified.").then(|| value.to_lowercase());
         let value = lowercase.as_deref().unwrap_or(value);
         let is_known = if self.record_synonym(name) {
             self.apply(name, value)?
@@ -235,7 +233,6 @@ impl BrokerConfig {
                     )));
                 }
                 UpdateMode::Unknown => {}
-                // Not `set`, which also takes `TRUE`: the users of a dynamic value read its text.
                 UpdateMode::ClusterWide | UpdateMode::PerListener => {
                     config.apply(name, value)?.then_some(()).ok_or_else(|| unknown_setting(name))?;
                 }
@@ -350,7 +347,7 @@ mod tests {
                 name if name.ends_with(".segment.bytes") => "2000000",
                 "group.consumer.assignors" => "range",
                 "group.consumer.migration.policy" => "upgrade",
-                _ if config_type == ConfigType::Boolean => {
+                _ if config_type == milena_settings::ConfigType::Boolean => {
                     if before == "true" {
                         "false"
                     } else {

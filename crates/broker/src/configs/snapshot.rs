@@ -109,7 +109,9 @@ impl SharedConfigs {
     pub(crate) fn broker_value<T: FromStr>(&self, name: &str) -> Option<T> {
         let snapshot = self.load();
         let value = |id| snapshot.settings.get(&SettingResource::Broker(id), name);
-        value(self.broker).or_else(|| value(None))?.trim().parse().ok()
+        let text = value(self.broker).or_else(|| value(None))?.trim();
+        // Kafka takes a boolean in any case, and Python writes `True`.
+        text.parse().or_else(|_| text.to_lowercase().parse()).ok()
     }
 
     /// Returns the current snapshot without a lock.

@@ -292,7 +292,7 @@ impl ControllerEngine {
 
     pub(super) fn allows_unclean_election(&self, topic: &TopicState) -> bool {
         let own = topic.configs.get("unclean.leader.election.enable");
-        own.map_or(self.config.unclean_leader_election, |value| value.eq_ignore_ascii_case("true"))
+        own.map_or(self.config.unclean_leader_election, |value| value.trim().eq_ignore_ascii_case("true"))
     }
 
     pub(super) fn is_alive(&self, broker: i32) -> bool {
