@@ -5,8 +5,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use milena_protocol::records::TimestampType;
-use milena_settings::form::{BOOLEAN, Choice, Custom, TEXT, int, list_items, long, one_of};
+use milena_protocol::records::{Compression, TimestampType};
+use milena_settings::form::{BOOLEAN, Choice, Custom, int, list_items, long, one_of};
 use milena_settings::{ConfigType, Settings as _, settings};
 
 use crate::error::{Result, StorageError};
@@ -55,8 +55,8 @@ settings! {
         CLEANUP_POLICY, broker("log.cleanup.policy"), remembered;
     /// The compression of stored batches; producer keeps the compression of the received batch.
     ///
-    /// Only `producer` has an effect.
-    "compression.type" compression_type: String = "producer".to_owned(), COMPRESSION_TYPE;
+    /// `None` stands for `producer`.
+    "compression.type" compression_type: Option<Compression> = None, COMPRESSION_TYPE;
     /// Milliseconds for which compaction keeps tombstones.
     "delete.retention.ms" delete_retention_ms: i64 = DAY_MS, long(0..), broker("log.cleaner.delete.retention.ms"), remembered;
     /// Milliseconds to wait before a deleted segment's files are removed.
@@ -116,13 +116,14 @@ const CLEANUP_POLICY: Custom<CleanupPolicy> = Custom {
     format: CleanupPolicy::to_string,
     expected: "a list of delete and compact",
 };
-const COMPRESSION_TYPE: Custom<String> = Custom {
-    parse: |name| {
-        ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"].contains(&name).then(|| name.to_owned())
-    },
-    expected: "producer, uncompressed, gzip, snappy, lz4 or zstd",
-    ..TEXT
-};
+const COMPRESSION_TYPE: Choice<Option<Compression>> = one_of(&[
+    ("producer", None),
+    ("uncompressed", Some(Compression::None)),
+    ("gzip", Some(Compression::Gzip)),
+    ("snappy", Some(Compression::Snappy)),
+    ("lz4", Some(Compression::Lz4)),
+    ("zstd", Some(Compression::Zstd)),
+]);
 const TIMESTAMP_TYPE: Choice<TimestampType> =
     one_of(&[("CreateTime", TimestampType::CreateTime), ("LogAppendTime", TimestampType::LogAppendTime)]);
 const RATIO: Custom<f64> = Custom {

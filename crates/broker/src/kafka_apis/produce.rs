@@ -4,7 +4,7 @@
 //!   connection are processed meanwhile.
 //! - Sequence numbers are checked. A repeated batch is acknowledged again with its original offsets.
 //! - All records are validated, also in compressed batches (Kafka: `LogValidator`). The batch is then stored unchanged, except for the
-//!   largest timestamp in its header.
+//!   largest timestamp in its header, unless the topic's `compression.type` names another codec.
 //! - Topic ids are supported in version 13, and the current leader in the response from version 10 (KIP-951).
 //! - Versions 0 to 2 close the connection, like in Kafka 4, although ApiVersions lists them.
 //! - The first batch of a transaction waits for the coordinator, and so do later requests of the connection.

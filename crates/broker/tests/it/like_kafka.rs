@@ -7,9 +7,10 @@ use milena_protocol::messages::{
     DeleteTopicsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
     OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetFetchRequest,
 };
+use milena_protocol::records::{Compression, RecordBatch};
 use milena_protocol::{ApiKey, ErrorCode};
 
-use crate::support::{Client, SOON, eventually, start};
+use crate::support::{Client, SOON, batch, eventually, start, values};
 
 async fn connect(cluster: &EmbeddedCluster, id: usize) -> Client {
     Client::connect(cluster.bootstrap().split(',').nth(id - 1).unwrap().parse().unwrap()).await
@@ -96,4 +97,29 @@ async fn like_kafka_04_boolean_of_a_topic_can_have_capitals() {
     let settings = [("unclean.leader.election.enable", "True"), ("preallocate", "FALSE")];
     let created = cluster.create_topic_with("t", 1, 1, &settings).await;
     assert!(created.is_ok(), "{created:?}");
+}
+
+#[tokio::test]
+async fn like_kafka_05_batch_is_stored_and_limited_with_the_codec_of_its_topic() {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
+    let mut client = connect(&cluster, 1).await;
+    let gzip = |value: &str| {
+        let plain = RecordBatch::parse(&mut batch(&[value])).unwrap();
+        plain.with_compression(Compression::Gzip, usize::MAX).unwrap().into_bytes()
+    };
+    for (name, codec, of_large_record) in [
+        ("uncompressed", Compression::None, ErrorCode::MESSAGE_TOO_LARGE),
+        ("zstd", Compression::Zstd, ErrorCode::NONE),
+        ("producer", Compression::Gzip, ErrorCode::NONE),
+    ] {
+        client.create_topic(name, 1, &[("compression.type", name), ("max.message.bytes", "500")]).await;
+        client.produce(name, 0, gzip("a")).await;
+        let stored = RecordBatch::parse(&mut client.fetch(name, 0, 0).await.records.unwrap()).unwrap();
+        assert_eq!((stored.header().attributes.compression(), stored.check_crc()), (Ok(codec), Ok(())));
+        assert_eq!(values(stored.into_bytes()), [(0, "a".to_owned())]);
+
+        let large = "a".repeat(1_000);
+        assert_eq!(client.produce(name, 0, gzip(&large)).await.error_code, of_large_record, "{name}");
+        assert_eq!(client.produce(name, 0, batch(&[&large])).await.error_code, ErrorCode::MESSAGE_TOO_LARGE);
+    }
 }

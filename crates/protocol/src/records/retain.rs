@@ -1,4 +1,4 @@
-//! Removes records from a batch during log compaction.
+//! Rewrites a batch in a broker: with fewer records during log compaction, or with the codec of its topic.
 
 use bytes::Bytes;
 
@@ -74,6 +74,17 @@ impl RecordBatch {
             ..*self.header()
         };
         whole(header, vec![0; BATCH_HEADER_LEN])
+    }
+
+    /// The same records with another codec, at its default level.
+    ///
+    /// # Errors
+    /// See [`records`](Self::records).
+    pub fn with_compression(&self, codec: Compression, limit_inflated: usize) -> Result<Self, RecordsError> {
+        let mut bytes = vec![0; BATCH_HEADER_LEN];
+        compression::compress(codec, None, &self.body(limit_inflated)?, &mut bytes)?;
+        let attributes = self.header().attributes.with_compression(codec);
+        Ok(whole(BatchHeader { attributes, ..*self.header() }, bytes))
     }
 
     fn rebuilt(&self, records: &[Record], horizon: Option<i64>) -> Result<Self, RecordsError> {

@@ -120,6 +120,29 @@ impl ValidatedRecords {
         Ok(Self { batches, origin, check: None, info: all })
     }
 
+    /// Whether this is a client's batch with another codec than the topic's `compression.type`.
+    #[must_use]
+    pub fn needs_recompression(&self, config: &LogConfig) -> bool {
+        let differs =
+            |codec| self.batches.iter().any(|batch| batch.header().attributes.compression() != Ok(codec));
+        self.origin == AppendOrigin::Client && config.compression_type.is_some_and(differs)
+    }
+
+    /// Gives the batches the codec of the topic's `compression.type`. This takes long, so call it without the lock of the log.
+    ///
+    /// # Errors
+    /// The topic refuses the records. As in Kafka, a batch must fit into `max.message.bytes` both as it was sent and as it is stored.
+    pub fn recompress(mut self, config: &LogConfig, now_ms: i64) -> Result<Self> {
+        let Some(codec) = config.compression_type else { return Ok(self) };
+        self.check_config(config, now_ms)?;
+        for batch in &mut self.batches {
+            *batch = read_inflated(|limit| batch.with_compression(codec, limit))?;
+        }
+        // The append checks this too, but a batch that has become huge must not wait in memory for the log's lock.
+        self.check_config(config, now_ms)?;
+        Ok(self)
+    }
+
     /// Sets an additional condition for the append.
     #[must_use]
     pub fn with_check(self, check: Option<TransactionCheck>) -> Self {

@@ -122,6 +122,9 @@ impl Partition {
             return None;
         }
         let records = ValidatedRecords::at_once(append.records.clone(), append.origin)?;
+        if records.needs_recompression(log.config()) {
+            return None;
+        }
         Some(self.disk_writes.measure(|| self.append_to(log, append, Ok(records))))
     }
 
@@ -134,8 +137,14 @@ impl Partition {
     pub(crate) fn append_and_wait(&self, append: &LeaderAppend) -> Result<Appended, AppendRejection> {
         self.check_leader(-1)?;
         // Validate without the log's lock: it takes long for compressed records.
-        let records = ValidatedRecords::new(append.records.clone(), append.origin);
-        self.append_to(self.log.log().lock(), append, records)
+        let mut records = ValidatedRecords::new(append.records.clone(), append.origin);
+        let mut log = self.log.log().lock();
+        if records.as_ref().is_ok_and(|records| records.needs_recompression(log.config())) {
+            let config = log.config().clone();
+            records =
+                parking_lot::MutexGuard::unlocked(&mut log, || records?.recompress(&config, append.now_ms));
+        }
+        self.append_to(log, append, records)
     }
 
     fn append_to(
@@ -160,10 +169,12 @@ impl Partition {
             );
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
-        let records = records.map_err(|error| refusal(self.name(), &error))?;
-        #[cfg(feature = "simulation")]
-        self.report_unknown_sequence(&log, append);
-        let info = match log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms) {
+        let appended = records.and_then(|records| {
+            #[cfg(feature = "simulation")]
+            self.report_unknown_sequence(&log, append);
+            log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms)
+        });
+        let info = match appended {
             Ok(info) => info,
             Err(error) if matches!(error.kind(), ErrorKind::InvalidRecord | ErrorKind::InvalidTimestamp) => {
                 let config = log.config().clone();
