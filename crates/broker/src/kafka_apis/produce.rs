@@ -49,6 +49,8 @@ const ZSTD_VERSION: i16 = 7;
 const TOPIC_ID_VERSION: i16 = 13;
 /// The first version with the current leader in the response (KIP-951).
 const LEADER_HINT_VERSION: i16 = 10;
+/// The length field of an empty message in the oldest format (`LegacyRecord.RECORD_OVERHEAD_V0`).
+const MIN_BATCH_LENGTH: i32 = 14;
 /// Looking up this many partitions takes longer than a switch to another thread.
 const LARGE_REQUEST_PARTITIONS: usize = 1_000;
 /// Upper limit for `timeout_ms`. Clients use 30 s; a request with weeks must not occupy the broker for that long.
@@ -420,14 +422,7 @@ impl RequestAppender {
     /// Checks the first batch against the request's version and transactional id (Kafka: `ProduceRequest.validateRecords`).
     fn check_first_batch(&self, records: &Bytes) -> Result<(), AppendRejection> {
         let refuse = |code, message: &str| Err(AppendRejection::new(code, message));
-        if records.is_empty() {
-            return refuse(
-                ErrorCode::INVALID_RECORD,
-                "Produce requests must have at least one record batch per partition.",
-            );
-        }
-        // The log's validation rejects a batch that cannot be parsed.
-        let Ok(header) = BatchHeader::parse(records) else { return Ok(()) };
+        let header = only_batch_header(records)?;
         if header.attributes.is_transactional() && self.request.transactional_id.is_none() {
             return refuse(
                 ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -441,6 +436,20 @@ impl RequestAppender {
             );
         }
         Ok(())
+    }
+}
+
+/// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for damage that a retry can cure: a length
+/// or a format that no batch can have, and later a wrong checksum. A batch that is missing, incomplete or in an old format is INVALID_RECORD.
+fn only_batch_header(records: &[u8]) -> Result<BatchHeader, AppendRejection> {
+    let length = records.get(8..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes);
+    let is_corrupt = length.is_some_and(|length| length < MIN_BATCH_LENGTH)
+        || records.get(16).is_some_and(|magic| *magic > 2);
+    let code = if is_corrupt { ErrorCode::CORRUPT_MESSAGE } else { ErrorCode::INVALID_RECORD };
+    match BatchHeader::parse(records) {
+        Ok(header) if header.size_in_bytes() == records.len() => Ok(header),
+        Ok(_) => Err(AppendRejection::new(code, "A partition needs exactly one complete record batch.")),
+        Err(error) => Err(AppendRejection::new(code, error.to_string())),
     }
 }
 

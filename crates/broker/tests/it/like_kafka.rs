@@ -123,3 +123,15 @@ async fn like_kafka_05_batch_is_stored_and_limited_with_the_codec_of_its_topic()
         assert_eq!(client.produce(name, 0, batch(&[&large])).await.error_code, ErrorCode::MESSAGE_TOO_LARGE);
     }
 }
+
+#[tokio::test]
+async fn like_kafka_06_incomplete_batch_is_an_invalid_record() {
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
+    let mut client = connect(&cluster, 1).await;
+    client.create_topic("t", 1, &[]).await;
+    let whole = batch(&["a"]);
+    for records in (0..whole.len()).map(|length| whole.slice(..length)).chain([batch(&[])]) {
+        let code = client.produce("t", 0, records.clone()).await.error_code;
+        assert_eq!(code, ErrorCode::INVALID_RECORD, "{records:?}");
+    }
+}

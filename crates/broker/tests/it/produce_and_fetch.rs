@@ -106,7 +106,7 @@ async fn invalid_batches_get_the_same_errors_as_in_kafka() {
     };
     let cases: [(&str, Bytes, ErrorCode); 8] = [
         ("crc", bad_crc.into(), ErrorCode::CORRUPT_MESSAGE),
-        ("cut off", good.slice(..good.len() - 1), ErrorCode::CORRUPT_MESSAGE),
+        ("cut off", good.slice(..good.len() - 1), ErrorCode::INVALID_RECORD),
         ("magic 1", old_magic.into(), ErrorCode::INVALID_RECORD),
         ("two batches", two.into(), ErrorCode::INVALID_RECORD),
         ("no records", Bytes::new(), ErrorCode::INVALID_RECORD),
