@@ -2,7 +2,8 @@
 //!
 //! - Returns all topics, or topics by name, or by id from version 12. Versions 10 and 11 have the id field, but no Kafka broker supports it
 //!   there.
-//! - Missing topics are created automatically before the response is sent; in Kafka, after it.
+//! - A request that creates a topic automatically gets UNKNOWN_TOPIC_OR_PARTITION, as in Kafka. But the response waits for the creation,
+//!   so the next request finds the topic.
 //! - A client without DESCRIBE cannot find out whether a topic with some name exists.
 //! - The data comes from the metadata cache. The endpoints are those of the listener that the request arrived on.
 //! - Never used: the top-level error code of version 13.
@@ -31,12 +32,13 @@ pub(super) const API: ApiRow = row!(MetadataRequest, 0..=13, waits, [rights], er
 const MAX_AUTO_CREATED: usize = 1_000;
 
 async fn handle(context: &RequestContext, request: MetadataRequest, rights: Rights) -> MetadataResponse {
+    // The snapshot is from before the creation, so that a client which does not ask again fails here as it does on Kafka.
+    let snapshot = context.broker.metadata_cache.snapshot();
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {
         Some(topics) if create => auto_create(context, topics, &rights).await,
         _ => BTreeMap::new(),
     };
-    let snapshot = context.broker.metadata_cache.snapshot();
     let view = MetadataQuery {
         snapshot: &snapshot,
         listener: &context.session.listener,

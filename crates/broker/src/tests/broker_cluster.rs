@@ -457,6 +457,7 @@ async fn metadata_request_to_any_broker_creates_a_topic() {
             allow_auto_topic_creation: true,
             ..Default::default()
         };
+        connection.call(12, &request).await.unwrap();
         let response = connection.call(12, &request).await.unwrap();
         assert_eq!(response.topics[0].error_code, ErrorCode::NONE);
         assert_eq!(response.topics[0].partitions[0].replica_nodes.len(), 3);

@@ -31,6 +31,9 @@ async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
         config.fsync = fsync;
         let broker = Broker::start(config).await.unwrap();
         let mut client = Client::to(&broker).await;
+        if round == 0 {
+            client.create_topic("t", 1, &[]).await;
+        }
         let topic = client.metadata(&["t"]).await.topics[0].clone();
         epochs.push(topic.partitions[0].leader_epoch);
         assert_eq!(*cluster_id.get_or_insert(broker.cluster_id()), broker.cluster_id());

@@ -135,3 +135,11 @@ async fn like_kafka_06_incomplete_batch_is_an_invalid_record() {
         assert_eq!(code, ErrorCode::INVALID_RECORD, "{records:?}");
     }
 }
+
+#[tokio::test]
+async fn like_kafka_07_automatically_created_topic_is_in_the_second_response() {
+    let cluster = two_brokers().await;
+    let mut client = connect(&cluster, 2).await;
+    assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(client.metadata(&["t"]).await.topics[0].partitions.len(), 1);
+}

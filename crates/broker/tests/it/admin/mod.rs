@@ -103,6 +103,7 @@ async fn metadata_request_creates_topics() {
     config.num_partitions = 3;
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
+    client.metadata(&["new"]).await;
     let response = client.metadata(&["new", "a b"]).await;
     assert_eq!(response.topics[0].error_code, ErrorCode::NONE);
     assert_eq!(response.topics[0].partitions.len(), 3);
@@ -137,7 +138,11 @@ async fn concurrent_metadata_requests_create_one_topic() {
     let broker = start(dir.path()).await;
     let address = broker.address();
     let ask = || {
-        tokio::spawn(async move { Client::connect(address).await.metadata(&["t"]).await.topics[0].clone() })
+        tokio::spawn(async move {
+            let mut client = Client::connect(address).await;
+            client.metadata(&["t"]).await;
+            client.metadata(&["t"]).await.topics[0].clone()
+        })
     };
     let asking: Vec<_> = (0..10).map(|_| ask()).collect();
     let mut ids = Vec::new();
