@@ -12,12 +12,15 @@ use super::{ApiRow, RequestContext, row};
 use crate::control_plane::controller::ControllerError;
 
 pub(super) const API: ApiRow =
-    row!(AlterPartitionReassignmentsRequest, 0..=1, waits, [Alter on cluster], error_code);
+    row!(AlterPartitionReassignmentsRequest, 0..=1, waits, [Alter on cluster], error_response);
 
 async fn handle(
     context: &RequestContext,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
+    if let Some(response) = context.forward(&request, error_response).await {
+        return response;
+    }
     let keeps_factor = !request.allow_replication_factor_change;
     let requested: Vec<(String, Vec<i32>)> = request
         .topics
@@ -58,4 +61,11 @@ fn to_response(
         Err(error) => (error.code, Some(error.message)),
     };
     ReassignablePartitionResponse { partition_index, error_code, error_message }
+}
+
+fn error_response(
+    _: &AlterPartitionReassignmentsRequest,
+    error_code: ErrorCode,
+) -> AlterPartitionReassignmentsResponse {
+    AlterPartitionReassignmentsResponse { error_code, ..Default::default() }
 }

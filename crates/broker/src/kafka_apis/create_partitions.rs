@@ -8,7 +8,7 @@ use milena_security::acl::AclOperation;
 
 use super::{ApiRow, RequestContext, distinct, each, error_fields, repeated, repeated_topic, row, timeout};
 use crate::authorizer::{Resource, Rights};
-use crate::control_plane::controller::CreatePartitions;
+use crate::control_plane::controller::{ControllerError, CreatePartitions};
 
 pub(super) const API: ApiRow = row!(CreatePartitionsRequest, 0..=3, waits, [rights], error_response);
 
@@ -30,18 +30,31 @@ async fn handle(
     let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
         match check(&topic) {
-            Ok(()) => accepted.push(wanted(topic)),
-            error => rejected.push((topic.name, error)),
+            Ok(()) => accepted.push(topic),
+            error => rejected.push(to_response(topic.name, &error)),
         }
     }
-    let names = each(&accepted, |topic| topic.name.clone());
-    let wait = timeout(request.timeout_ms);
-    let results = context.broker.controller.create_partitions(accepted, request.validate_only, wait).await;
-    let results = names.into_iter().zip(results).chain(rejected).map(|(name, result)| {
-        let (error_code, error_message) = error_fields(&result);
-        CreatePartitionsTopicResult { name, error_code, error_message }
-    });
-    CreatePartitionsResponse { results: results.collect(), ..Default::default() }
+    let mut results = create(context, CreatePartitionsRequest { topics: accepted, ..request }).await;
+    results.extend(rejected);
+    CreatePartitionsResponse { results, ..Default::default() }
+}
+
+async fn create(
+    context: &RequestContext,
+    request: CreatePartitionsRequest,
+) -> Vec<CreatePartitionsTopicResult> {
+    if let Some(response) = context.forward(&request, error_response).await {
+        return response.results;
+    }
+    let names = each(&request.topics, |topic| topic.name.clone());
+    let (topics, wait) = (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
+    let results = context.broker.controller.create_partitions(topics, request.validate_only, wait).await;
+    names.into_iter().zip(&results).map(|(name, result)| to_response(name, result)).collect()
+}
+
+fn to_response(name: String, result: &Result<(), ControllerError>) -> CreatePartitionsTopicResult {
+    let (error_code, error_message) = error_fields(result);
+    CreatePartitionsTopicResult { name, error_code, error_message }
 }
 
 fn wanted(topic: CreatePartitionsTopic) -> CreatePartitions {

@@ -32,17 +32,39 @@ async fn handle(
     let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
         match check(&topic) {
-            Ok(()) => accepted.push(wanted(topic)),
+            Ok(()) => accepted.push(topic),
             Err(error) => rejected.push(refused(topic.name, error)),
         }
     }
-    let names = each(&accepted, |topic| topic.name.clone());
-    let wait = timeout(request.timeout_ms);
-    let results = context.broker.controller.create_topics(accepted, request.validate_only, wait).await;
+    let created = create(context, CreateTopicsRequest { topics: accepted, ..request }).await;
+    let visible = created.into_iter().map(|topic| hide_settings(&rights, topic));
+    CreateTopicsResponse { topics: visible.chain(rejected).collect(), ..Default::default() }
+}
+
+async fn create(context: &RequestContext, request: CreateTopicsRequest) -> Vec<CreatableTopicResult> {
+    if let Some(response) = context.forward(&request, error_response).await {
+        return response.topics;
+    }
+    let names = each(&request.topics, |topic| topic.name.clone());
+    let (topics, wait) = (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
+    let results = context.broker.controller.create_topics(topics, request.validate_only, wait).await;
     let helper = ConfigHelper::new(&context.broker);
-    let answered =
-        names.into_iter().zip(results).map(|(name, result)| to_response(&helper, &rights, name, result));
-    CreateTopicsResponse { topics: answered.chain(rejected).collect(), ..Default::default() }
+    names.into_iter().zip(results).map(|(name, result)| to_response(&helper, name, result)).collect()
+}
+
+/// Removes the settings of a new topic, unless the client may describe them.
+fn hide_settings(rights: &Rights, topic: CreatableTopicResult) -> CreatableTopicResult {
+    if !topic.error_code.is_ok() || rights.allows(AclOperation::DescribeConfigs, Resource::Topic(&topic.name))
+    {
+        return topic;
+    }
+    CreatableTopicResult {
+        name: topic.name,
+        topic_id: topic.topic_id,
+        error_message: None,
+        topic_config_error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ..Default::default()
+    }
 }
 
 fn new_partitions(context: &RequestContext, topic: &CreatableTopic) -> usize {
@@ -67,7 +89,6 @@ fn wanted(topic: CreatableTopic) -> CreateTopic {
 
 fn to_response(
     helper: &ConfigHelper<'_>,
-    rights: &Rights,
     name: String,
     result: Result<CreatedTopic, ControllerError>,
 ) -> CreatableTopicResult {
@@ -75,16 +96,6 @@ fn to_response(
         Ok(created) => created,
         Err(error) => return refused(name, error),
     };
-    if !rights.allows(AclOperation::DescribeConfigs, Resource::Topic(&name)) {
-        let topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-        return CreatableTopicResult {
-            name,
-            topic_id: created.id,
-            error_message: None,
-            topic_config_error_code,
-            ..Default::default()
-        };
-    }
     let configs = helper.topic(&created.configs).into_iter().map(|config| CreatableTopicConfigs {
         name: config.name,
         value: config.value,

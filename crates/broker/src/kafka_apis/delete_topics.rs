@@ -5,11 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use milena_protocol::messages::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
+use milena_protocol::messages::{
+    DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 
-use super::{ApiRow, RequestContext, row, timeout};
+use super::{ApiRow, RequestContext, each, row, timeout};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::{ControllerError, TopicSelector, refuse};
 
@@ -35,9 +37,17 @@ async fn handle(
     }
     reject_repeated(context, &mut wanted, &mut responses);
     let (requested, selectors): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
-    let results = context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
-    responses
-        .extend(requested.into_iter().zip(results).map(|(requested, result)| to_response(requested, result)));
+    let topics =
+        each(&requested, |(name, topic_id)| DeleteTopicState { name: name.clone(), topic_id: *topic_id });
+    let accepted = DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: request.timeout_ms };
+    if let Some(forwarded) = context.forward(&accepted, error_response).await {
+        responses.extend(forwarded.responses);
+    } else {
+        let results = context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
+        responses.extend(
+            requested.into_iter().zip(results).map(|(requested, result)| to_response(requested, result)),
+        );
+    }
     DeleteTopicsResponse { responses, ..Default::default() }
 }
 

@@ -38,6 +38,9 @@ async fn handle(
         UNCLEAN => ElectionKind::Unclean,
         _ => return refused(ErrorCode::INVALID_REQUEST),
     };
+    if let Some(response) = context.forward(&request, error_response).await {
+        return if response.error_code.is_ok() { response } else { refused(response.error_code) };
+    }
     let partitions = request.topic_partitions.clone().map(|topics| {
         let named = topics.into_iter().flat_map(|topic| {
             let name = topic.topic;

@@ -103,16 +103,14 @@ async fn alter_topics(
     if topics.is_empty() {
         return Ok(Vec::new());
     }
-    if context.broker.controller.is_active() {
+    let request = IncrementalAlterConfigsRequest {
+        resources: each(&topics, |(topic, _)| topic.clone()),
+        validate_only,
+    };
+    let Some(response) = context.forward(&request, error_response).await else {
         let topics = topics.into_iter().map(|(topic, changes)| (topic.resource_name, changes));
         return context.broker.controller.alter_configs(topics.collect(), validate_only).await;
-    }
-    let resources = topics.into_iter().map(|(topic, _)| topic).collect();
-    let request = IncrementalAlterConfigsRequest { resources, validate_only };
-    let response = context.broker.send_to_controller(API.versions.max, &request).await.map_err(|error| {
-        let message = format!("Cannot reach the controller: {error}");
-        ControllerError { code: ErrorCode::NOT_CONTROLLER, message }
-    })?;
+    };
     Ok(each(&response.responses, |topic| match topic.error_code {
         ErrorCode::NONE => Ok(()),
         code => Err(ControllerError { code, message: topic.error_message.clone().unwrap_or_default() }),

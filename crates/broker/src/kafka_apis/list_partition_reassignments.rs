@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
@@ -12,12 +13,15 @@ use milena_protocol::messages::{
 use super::{ApiRow, RequestContext, row};
 
 pub(super) const API: ApiRow =
-    row!(ListPartitionReassignmentsRequest, 0..=0, waits, [Describe on cluster], error_code);
+    row!(ListPartitionReassignmentsRequest, 0..=0, waits, [Describe on cluster], error_response);
 
 async fn handle(
     context: &RequestContext,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
+    if let Some(response) = context.forward(&request, error_response).await {
+        return response;
+    }
     let moving = match context.broker.controller.reassignments().await {
         Ok(moving) => moving,
         Err(error) => {
@@ -47,4 +51,11 @@ async fn handle(
 
 fn partitions(topic: &ListPartitionReassignmentsTopics) -> impl Iterator<Item = (&str, i32)> {
     topic.partition_indexes.iter().map(|partition| (&*topic.name, *partition))
+}
+
+fn error_response(
+    _: &ListPartitionReassignmentsRequest,
+    error_code: ErrorCode,
+) -> ListPartitionReassignmentsResponse {
+    ListPartitionReassignmentsResponse { error_code, ..Default::default() }
 }

@@ -48,6 +48,7 @@ mod elect_leaders;
 mod end_txn;
 mod fetch;
 mod find_coordinator;
+mod forwarding;
 mod get_telemetry_subscriptions;
 mod heartbeat;
 mod incremental_alter_configs;

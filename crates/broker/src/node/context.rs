@@ -30,7 +30,7 @@ use crate::replica_manager::{Partition, ReplicaManager};
 use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate, TaskSet};
 
 /// Timeout for a request to the controller.
-const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of concurrent large reads. Kafka's counterpart is `num.io.threads`, whose 8 threads handle all requests.
 pub(crate) const LARGE_READS: usize = 4;

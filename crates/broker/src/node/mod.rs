@@ -18,10 +18,8 @@ mod startup;
 pub(crate) mod transactions;
 
 pub(crate) use background_tasks::Background;
-pub(crate) use context::BrokerContext;
-pub(crate) use controlled_shutdown::start_controlled_shutdown;
-#[cfg(test)]
-pub(crate) use controlled_shutdown::wait_for_new_controller;
+pub(crate) use context::{BrokerContext, CONTROLLER_TIMEOUT};
+pub(crate) use controlled_shutdown::{start_controlled_shutdown, wait_for_new_controller};
 pub(crate) use data_dir::{DataDir, reject_foreign_files};
 pub use data_dir::{DataDirState, RunningBroker, running};
 pub(crate) use membership::Membership;

@@ -143,3 +143,20 @@ async fn like_kafka_07_automatically_created_topic_is_in_the_second_response() {
     assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(client.metadata(&["t"]).await.topics[0].partitions.len(), 1);
 }
+
+#[tokio::test]
+async fn like_kafka_08_admin_request_reaches_the_controller_also_during_a_failover() {
+    let cluster = EmbeddedCluster::start().await.unwrap();
+    cluster.create_topic("t", 1, 3).await.unwrap();
+    cluster.create_topic("u", 1, 3).await.unwrap();
+    let mut client = connect(&cluster, 3).await;
+    let mut delete = async |name: &str| {
+        let request =
+            DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 60_000, ..Default::default() };
+        client.call(5, &request).await.responses[0].error_code
+    };
+    assert_eq!(delete("t").await, ErrorCode::NONE);
+    cluster.kill(1).unwrap();
+    assert_eq!(delete("u").await, ErrorCode::NONE);
+    assert_eq!((cluster.leader("t", 0), cluster.leader("u", 0)), (None, None));
+}

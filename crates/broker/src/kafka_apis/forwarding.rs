@@ -1,0 +1,53 @@
+//! Forwards admin requests to the controller (KIP-590), so that a client can send them to any broker.
+//!
+//! The broker that has the client's connection checks its rights and its quotas, and forwards only the parts that have passed. The controller
+//! trusts other brokers, so the request needs no envelope with the client's principal, as it does in Kafka.
+
+use std::time::Duration;
+
+use milena_protocol::{ErrorCode, Request, Response};
+use tokio::time::{sleep, timeout};
+
+use super::RequestContext;
+use crate::node::{CONTROLLER_TIMEOUT, wait_for_new_controller};
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+
+impl RequestContext {
+    /// Returns the controller's response, or `None` if this broker must handle the request itself.
+    ///
+    /// During a failover, the request is sent again to the next controller. As in Kafka, a creation can then end in TOPIC_ALREADY_EXISTS
+    /// if the former controller has saved it. Without any response in time, all parts get REQUEST_TIMED_OUT from `error_response`.
+    pub(super) async fn forward<R: Request<Response: Response>>(
+        &self,
+        request: &R,
+        error_response: fn(&R, ErrorCode) -> R::Response,
+    ) -> Option<R::Response> {
+        let controller = &self.broker.controller;
+        // Two brokers that take each other for the controller must not pass a request back and forth.
+        if self.session.is_broker || controller.is_alone() {
+            return None;
+        }
+        let attempts = Box::pin(async {
+            while !controller.is_active() {
+                tokio::select! {
+                    biased;
+                    sent = self.broker.send_to_controller(R::VERSIONS.max, request) => match sent {
+                        Ok(response) if is_from_controller(&response) => return Some(response),
+                        _ => sleep(RETRY_BACKOFF).await,
+                    },
+                    () = wait_for_new_controller(&self.broker) => {}
+                }
+            }
+            None
+        });
+        let response = timeout(CONTROLLER_TIMEOUT, attempts).await;
+        response.unwrap_or_else(|_| Some(error_response(request, ErrorCode::REQUEST_TIMED_OUT)))
+    }
+}
+
+fn is_from_controller(response: &dyn Response) -> bool {
+    let mut is_controller = true;
+    response.for_each_error_code(&mut |code| is_controller &= code != ErrorCode::NOT_CONTROLLER);
+    is_controller
+}
