@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::BrokerError;
-use crate::configs::{BrokerConfig, ListenerConfig};
+use crate::configs::{BrokerConfig, ListenerConfig, warn_of_ignored_settings};
 use crate::control_plane::controller::CreateTopic;
 use crate::control_plane::registry::ClusterRegistry;
 use crate::faults::{BrokerFaults, Host};
@@ -159,6 +159,7 @@ impl Broker {
         cluster: RegistryOwner,
         faults: BrokerFaults,
     ) -> Result<Self, BrokerError> {
+        warn_of_ignored_settings("the broker", &config.ignored_settings);
         let (security, config) = blocking(move || {
             let open = |listener: &ListenerConfig| ListenerSecurity::open(&config, &listener.name);
             Ok((config.listeners.iter().map(open).collect::<Result<Vec<_>, _>>()?, config))

@@ -59,6 +59,38 @@ fn admin_34_log_names_the_settings_that_alter_configs_removed() {
 }
 
 #[test]
+fn like_kafka_09_log_names_the_settings_without_an_effect() {
+    use milena_protocol::messages::alter_configs_request::{
+        AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
+    };
+    let _one_thread = support::without_threads();
+    let at_start = [
+        ("port", "9092"),
+        ("zookeeper.connection.timeout.ms", "1"),
+        ("fetch.max.bytes", "2000"),
+        ("num.partitions", "2"),
+    ];
+    let ((), written) = warnings_of(&at_start, async |mut client, _| {
+        client.create_topic("t", 1, &[("compression.gzip.level", "1"), ("segment.ms", "5000")]).await;
+        let configs = ["num.io.threads", "no.such", "max.connections"]
+            .map(|name| AlterableConfig { name: name.into(), value: Some("9".into()) });
+        let broker =
+            AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: configs.into() };
+        client.call(2, &AlterConfigsRequest { resources: vec![broker], validate_only: false }).await;
+    });
+    let named = written.iter().filter_map(|line| Some(line.split_once("no effect here: ")?.1.trim()));
+    assert_eq!(
+        Vec::from_iter(named),
+        [
+            "fetch.max.bytes, port, zookeeper.connection.timeout.ms",
+            "compression.gzip.level",
+            "num.io.threads, no.such"
+        ]
+    );
+    assert!(BrokerConfig::new("unused").set("zookeeper.conection.timeout.ms", "1").is_err());
+}
+
+#[test]
 fn security_51_denials_are_logged_at_a_limited_rate() {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let ((), written) = warnings_of(&[authorizer], async |mut client, _| {

@@ -1,5 +1,6 @@
 //! [`EmbeddedClusterBuilder`]: the settings of a cluster.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ use super::{
     BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, ServiceSpec, check_data_dir, count_brokers,
 };
 use crate::broker::{check_owner, lock_with_retries};
-use crate::configs::SecurityConfig;
+use crate::configs::{SecurityConfig, warn_of_ignored_settings};
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
 use crate::node::{DataDir, apply_remembered_settings};
 use crate::tasks::blocking;
@@ -242,6 +243,13 @@ impl EmbeddedClusterBuilder {
             configs.push(config);
         }
         let session_timeout = self.session_timeout_of(&configs[0])?;
+        // One warning for all brokers and all of their restarts.
+        let mut ignored = BTreeSet::new();
+        for config in &mut configs {
+            ignored.append(&mut config.ignored_settings);
+        }
+        ignored.remove("broker.session.timeout.ms");
+        warn_of_ignored_settings("the brokers", &ignored);
         // Not earlier: a refused setting must not leave the directory secured.
         if let Some(secured) = &secured {
             secured.save(&data_dir)?;
@@ -325,6 +333,9 @@ impl EmbeddedClusterBuilder {
         }
         // All brokers get the same `log.dirs`, but each needs its own directory.
         if config.explicit_settings.contains("log.dirs") {
+            if self.data_dir.as_ref() != Some(&config.data_dir) {
+                config.ignored_settings.insert("log.dirs".to_owned());
+            }
             config.data_dir = dir;
         }
         // The setting `listeners` replaces all of them.

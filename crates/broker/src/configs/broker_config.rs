@@ -61,6 +61,8 @@ settings! {
         pub inter_broker_listener_name: Option<String> = None,
         /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
         pub stored: BTreeMap<String, String> = BTreeMap::new(),
+        /// The names for the warning of the start about settings without an effect. Empty it if you report them yourself.
+        pub ignored_settings: BTreeSet<String> = BTreeSet::new(),
         /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
         #[doc(hidden)]
         pub explicit_settings: BTreeSet<&'static str> = BTreeSet::new(),

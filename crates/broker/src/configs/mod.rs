@@ -42,7 +42,7 @@ pub(crate) use share_config::{
     BOUNDED_SHARE_SETTINGS, ShareConfig, ShareGroupSettings, ShareOffsetReset, ShareStateTopicConfig,
 };
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
-pub(crate) use stored_settings::SettingScope;
+pub(crate) use stored_settings::{SettingScope, warn_of_ignored_settings};
 pub(crate) use telemetry_config::ClientSubscription;
 pub use telemetry_config::{ClientTelemetry, TelemetryReceiver};
 pub(crate) use topic_config::ThrottledReplicas;

@@ -8,7 +8,7 @@ use super::broker_config::{BrokerConfig, ThrottleConfig};
 use super::dynamic_settings::SettingValues;
 use super::security_config::{is_secret_setting, split_listener_prefix};
 use super::share_config::ShareConfig;
-use super::stored_settings::{SettingScope, invalid_value};
+use super::stored_settings::{SettingScope, invalid_value, is_removed_setting};
 use super::topic_config::log_row;
 use crate::BrokerError;
 
@@ -91,6 +91,8 @@ impl BrokerConfig {
     /// Sets a value as in Kafka's `server.properties`, for example `num.partitions`, or `log.segment.bytes` for the default of
     /// `segment.bytes`. The order of different settings does not matter: the start checks whether they fit together.
     ///
+    /// A setting that has no effect here, or that Kafka has removed, is accepted. The start then logs a warning with its name.
+    ///
     /// ```
     /// # fn main() -> Result<(), milena_broker::BrokerError> {
     /// let mut config = milena_broker::BrokerConfig::new("data");
@@ -141,6 +143,10 @@ impl BrokerConfig {
 
     /// Returns false for an unknown name.
     fn apply(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
+        if is_removed_setting(name) {
+            self.ignored_settings.insert(name.to_owned());
+            return Ok(true);
+        }
         // −1 is Kafka's default, which leaves the id to node.id.
         if (name, value.trim()) == ("broker.id", "-1")
             || self.declared_listeners.set(&mut self.listeners, name, value)?
@@ -154,6 +160,9 @@ impl BrokerConfig {
                 .ok_or_else(|| BrokerError::InvalidConfig(invalid_value(name, value, "a directory")))?
                 .into();
             self.explicit_settings.insert("log.dirs");
+            if list_items(value).count() > 1 {
+                self.ignored_settings.insert(format!("{name} after its first directory"));
+            }
             return Ok(true);
         }
         // The settings for a broker's own login can have the prefix of a listener and a mechanism.
@@ -162,6 +171,10 @@ impl BrokerConfig {
             checked.map_err(BrokerError::InvalidConfig)?;
             let value = if is_secret_setting(name) { "" } else { value.trim() };
             self.stored.insert(name.to_owned(), value.to_owned());
+            // The broker has no such controller, but it keeps these listeners closed.
+            if name != "controller.listener.names" {
+                self.ignored_settings.insert(name.to_owned());
+            }
             return Ok(true);
         }
         let known =
@@ -169,6 +182,10 @@ impl BrokerConfig {
         let Some((row, outcome)) = known else { return Ok(false) };
         outcome.map_err(|expected| BrokerError::InvalidConfig(invalid_value(name, value, &expected)))?;
         self.explicit_settings.insert(row.broker_name);
+        // As in Kafka, a replication throttle counts only if it is set while the broker runs.
+        if ThrottleConfig::row(name).is_some() {
+            self.ignored_settings.insert(name.to_owned());
+        }
         Ok(true)
     }
 
@@ -412,7 +429,7 @@ mod tests {
     #[test]
     fn security_57_unknown_security_setting_is_not_ignored() {
         for name in
-            ["zookeeper.connect", "confluent.metrics.enable", "listener.name.sasl_ssl.num.network.threads"]
+            ["zookeeper.conect", "confluent.metrics.enable", "listener.name.sasl_ssl.num.network.threads"]
         {
             assert!(!config().set_if_known(name, "1").unwrap(), "{name}");
         }

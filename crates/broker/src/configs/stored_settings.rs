@@ -32,6 +32,22 @@ pub(crate) struct StoredSetting {
     pub(crate) is_dynamic: bool,
 }
 
+/// The broker settings that Kafka once had. It ignores them now, and many files and test containers still set them.
+const REMOVED: &str = include_str!("removed_settings.txt");
+
+pub(super) fn is_removed_setting(name: &str) -> bool {
+    REMOVED.lines().any(|removed| removed == name)
+}
+
+/// Logs one warning with the names of settings that were accepted but have no effect, if there are any.
+pub(crate) fn warn_of_ignored_settings<'a>(resource: &str, names: impl IntoIterator<Item = &'a String>) {
+    let names =
+        Vec::from_iter(names.into_iter().map(|name| format!("{name:.200}").escape_debug().to_string()));
+    if !names.is_empty() {
+        tracing::warn!("these settings of {resource} have no effect here: {}", names.join(", "));
+    }
+}
+
 const TABLE: &str = include_str!("stored_settings.txt");
 static ALL: LazyLock<Vec<StoredSetting>> =
     LazyLock::new(|| TABLE.lines().filter_map(StoredSetting::parse).collect());

@@ -13,7 +13,7 @@ use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::configs::{
     BOUNDED_SHARE_SETTINGS, BrokerConfig, ConfigSnapshot, GroupSetting, LOG_LEVELS, SettingResource,
-    SettingScope, SettingValues, UpdateMode, is_secret_setting,
+    SettingScope, SettingValues, UpdateMode, is_secret_setting, warn_of_ignored_settings,
 };
 use crate::control_plane::controller::{ControllerError, refuse};
 use crate::node::BrokerContext;
@@ -273,4 +273,23 @@ pub(super) fn unknown_type<T>(resource_type: i8) -> Result<T, ControllerError> {
         ErrorCode::INVALID_REQUEST,
         format!("Unknown resource type {resource_type}: use one of {RESOURCE_TYPES:?}."),
     )
+}
+
+/// Warns of those settings that a client has changed although they have no effect.
+pub(super) fn warn_of_ignored_changes<'a>(
+    resource_type: i8,
+    resource: &str,
+    names: impl Iterator<Item = &'a String>,
+) {
+    let (kind, scope) = match resource_type {
+        // The controller warns of the settings of topics.
+        BROKER => ("broker", SettingScope::Broker),
+        GROUP => ("group", SettingScope::Group),
+        _ => return,
+    };
+    let is_ignored = |name: &&String| {
+        scope.stored_setting(name).is_some()
+            || (resource_type == BROKER && UpdateMode::of(name) == UpdateMode::Unknown)
+    };
+    warn_of_ignored_settings(&format!("{kind} {resource:?}"), names.filter(is_ignored));
 }

@@ -11,7 +11,7 @@ use milena_protocol::messages::incremental_alter_configs_response::AlterConfigsR
 use milena_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use milena_security::acl::AclOperation;
 
-use super::config_helper::ConfigTarget;
+use super::config_helper::{ConfigTarget, warn_of_ignored_changes};
 use super::{ApiRow, RequestContext, each, error_fields, repeated, row};
 use crate::authorizer::Rights;
 use crate::configs::{
@@ -69,6 +69,16 @@ pub(super) async fn handle(
     record(indexes, alter_topics(context, topics, validate_only).await);
     let (indexes, named) = named.into_iter().unzip();
     record(indexes, alter_named(context, named, validate_only).await);
+    for (resource, result) in request.resources.iter().zip(&results) {
+        if result.is_ok() && !validate_only {
+            let set = resource.configs.iter().filter(|config| config.config_operation != DELETE);
+            warn_of_ignored_changes(
+                resource.resource_type,
+                &resource.resource_name,
+                set.map(|config| &config.name),
+            );
+        }
+    }
     let responses =
         request.resources.iter().zip(results).map(|(resource, result)| to_response(resource, result));
     IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }

@@ -85,8 +85,7 @@ impl BrokerSetup {
                 ignored.insert(if is_name { key } else { "entries that are no settings".to_owned() });
             }
         }
-        // The broker has no such controller, but it keeps these listeners closed.
-        ignored.extend(config.stored.keys().filter(|name| *name != "controller.listener.names").cloned());
+        ignored.append(&mut config.ignored_settings);
         addresses.apply(&mut config, 0);
         Ok(Self { config, addresses, settings, ignored })
     }
@@ -129,6 +128,8 @@ impl BrokerSetup {
         Ok(builder.configure(move |config| {
             (config.fsync, config.cluster_id) = (fsync, cluster_id.clone());
             config.telemetry_receiver.clone_from(&receiver);
+            // `report_ignored` names them.
+            config.ignored_settings.clear();
             let further = if brokers == 1 { 0 } else { u16::try_from(config.node_id - 1).unwrap_or(0) };
             addresses.apply(config, further);
         }))

@@ -11,7 +11,7 @@ use super::engine::{Batch, ControllerEngine};
 use super::requests::refuse;
 use super::{ConfigChange, ConfigOp, ControllerError, CreateTopic, CreatedTopic, TopicSelector};
 use crate::cluster_state::{PartitionRegistration, TopicState};
-use crate::configs::SettingScope;
+use crate::configs::{SettingScope, warn_of_ignored_settings};
 
 /// Maximum number of new partitions in a request, for all of its topics together (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 pub(crate) const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
@@ -50,6 +50,7 @@ impl ControllerEngine {
             let usable = |id| self.is_usable(id);
             let partitions =
                 assignments.into_iter().map(|replicas| PartitionRegistration::new(replicas, usable));
+            warn_of_ignored(&request.name, &configs);
             let topic = TopicState { id: request.id, configs, partitions: partitions.collect() };
             self.store_partitions(&request.name, topic, 0);
         }
@@ -202,6 +203,7 @@ impl ControllerEngine {
         if validate_only {
             return Ok(());
         }
+        warn_of_ignored(name, &configs);
         let was_clean = !self.allows_unclean_election(topic);
         if let Some(topic) = Arc::make_mut(&mut self.state).topic_mut(name) {
             topic.configs = configs;
@@ -349,6 +351,11 @@ fn check_total(partitions: impl Iterator<Item = usize>) -> Result<(), Controller
              allowed, of all its topics together."
         ),
     )
+}
+
+fn warn_of_ignored(topic: &str, configs: &BTreeMap<String, String>) {
+    let ignored = configs.keys().filter(|name| SettingScope::Topic.stored_setting(name).is_some());
+    warn_of_ignored_settings(&format!("topic {topic}"), ignored);
 }
 
 fn validate_configs(
