@@ -160,3 +160,25 @@ async fn like_kafka_08_admin_request_reaches_the_controller_also_during_a_failov
     assert_eq!(delete("u").await, ErrorCode::NONE);
     assert_eq!((cluster.leader("t", 0), cluster.leader("u", 0)), (None, None));
 }
+
+#[cfg(unix)]
+#[tokio::test]
+async fn like_kafka_10_broker_without_its_data_directory_acknowledges_no_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = EmbeddedCluster::builder()
+        .brokers(1)
+        .session_timeout(SOON)
+        .data_dir(dir.path())
+        .start()
+        .await
+        .unwrap();
+    cluster.create_topic("t", 1, 1).await.unwrap();
+    let mut client = connect(&cluster, 1).await;
+    client.coordinator("g").await;
+    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
+
+    // The deletion fails if the broker writes a checkpoint meanwhile.
+    eventually(async || std::fs::remove_dir_all(dir.path()).map_err(|error| error.to_string())).await;
+    assert_eq!(client.produce("t", 0, batch(&["b"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_ne!(commit(&mut client, 0, -1).await, ErrorCode::NONE);
+}

@@ -204,6 +204,10 @@ struct SwitchedLock {
 }
 
 impl FileLock for SwitchedLock {
+    fn is_deleted(&self) -> bool {
+        self.inner.is_deleted()
+    }
+
     fn sync_volume(&self) -> io::Result<()> {
         self.faults.before_sync()?;
         self.inner.sync_volume()

@@ -120,6 +120,11 @@ pub trait File: Debug + Send + Sync {
 
 /// A lock that is released on drop.
 pub trait FileLock: Debug + Send + Sync {
+    /// Whether another program has deleted the locked file.
+    fn is_deleted(&self) -> bool {
+        false
+    }
+
     /// Makes all files and directories durable that are on the volume of the locked file, also those of other programs (syncfs).
     ///
     /// It is a method of the lock because Linux reports only the write errors since a file was opened.

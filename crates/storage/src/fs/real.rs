@@ -142,6 +142,10 @@ impl File for RealFile {
 struct RealLock(fs::File);
 
 impl FileLock for RealLock {
+    fn is_deleted(&self) -> bool {
+        os::is_deleted(&self.0)
+    }
+
     fn sync_volume(&self) -> io::Result<()> {
         os::sync_volume(&self.0)
     }

@@ -21,6 +21,10 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
 }
 
+pub(crate) fn is_deleted(file: &File) -> bool {
+    rustix::fs::fstat(file).is_ok_and(|status| status.st_nlink == 0)
+}
+
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }

@@ -31,6 +31,11 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
 }
 
+/// The standard library cannot read the number of links on Windows.
+pub(crate) fn is_deleted(_file: &File) -> bool {
+    false
+}
+
 /// Windows cannot open directories as files, and journals their entries anyway.
 pub(crate) fn sync_dir(_dir: &Path) -> io::Result<()> {
     Ok(())
