@@ -39,14 +39,20 @@ impl ServerTls {
             bail!("TLS needs ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain");
         };
         let provider = ssl.provider()?;
+        // As in Kafka, a trust store must be readable even if no client has to show a certificate.
+        let truststore = ssl.truststore()?;
         let verifier: Arc<dyn ClientCertVerifier> = if client_auth == SslClientAuth::None {
             WebPkiClientVerifier::no_client_auth()
         } else {
             // Java would take the system's roots, and with them any certificate that can be bought.
-            let Some(trusted) = ssl.truststore()? else {
+            let Some(trusted) = truststore else {
                 bail!("ssl.client.auth needs ssl.truststore.location or ssl.truststore.certificates");
             };
-            Arc::new(ClientVerifier::new(trusted, &provider, client_auth == SslClientAuth::Required)?)
+            let verifier = ClientVerifier::new(trusted, &provider, client_auth == SslClientAuth::Required);
+            Arc::new(verifier.map_err(|error| match &ssl.truststore.location {
+                Some(path) => error.context(format!("ssl.truststore.location `{}`", path.display())),
+                None => error.context("ssl.truststore.certificates"),
+            })?)
         };
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&ssl.versions())

@@ -182,3 +182,19 @@ async fn like_kafka_10_broker_without_its_data_directory_acknowledges_no_write()
     assert_eq!(client.produce("t", 0, batch(&["b"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     assert_ne!(commit(&mut client, 0, -1).await, ErrorCode::NONE);
 }
+
+#[tokio::test]
+async fn like_kafka_11_error_names_the_trust_store_that_cannot_be_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    std::fs::write(dir.path().join("damaged.pem"), damaged).unwrap();
+    for (file, client_auth) in
+        [("missing.pem", "none"), ("missing.pem", "required"), ("damaged.pem", "required")]
+    {
+        let path = dir.path().join(file).display().to_string();
+        let builder = EmbeddedCluster::builder().brokers(1).secured().set("ssl.truststore.location", &path);
+        let builder = builder.set("listener.name.sasl_ssl.ssl.client.auth", client_auth);
+        let error = builder.start().await.unwrap_err().to_string();
+        assert!(error.contains("ssl.truststore.location") && error.contains(&path), "{error}");
+    }
+}
