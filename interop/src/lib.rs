@@ -25,6 +25,7 @@ mod book;
 mod broker;
 mod clients;
 mod cluster;
+pub mod conversations;
 mod jars;
 mod jvm;
 mod milena;

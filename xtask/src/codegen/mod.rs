@@ -4,6 +4,7 @@
 
 mod emit;
 mod jar;
+mod layouts;
 mod model;
 mod schema;
 mod table;
@@ -193,7 +194,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     files.insert(format!("{GENERATED}/responses.rs"), table::responses(&messages));
     files.insert("crates/protocol/src/api_key/generated.rs".to_owned(), table::api_key(&apis));
     files.insert(format!("{GENERATED_TESTS}/mod.rs"), emit::fill::module(&messages)?);
-    let files = format(root, &work, &files)?;
+    let mut files = format(root, &work, &files)?;
+    files.insert("interop/conversations/layouts.jsonl".to_owned(), layouts::table(&messages)?);
     if args.check { check(root, &files) } else { write(root, &files) }
 }
 

@@ -106,8 +106,9 @@ fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
 }
 
 fn is_test_file(name: &str) -> bool {
-    // The faults of `hard-worlds` and the delays of the proxy last for a time.
-    let has_timed_faults = name.contains("/hard_worlds/") || name.contains("/proxy/");
+    // The faults of `hard-worlds` and the delays of the proxy last for a time. Kafka has no event for some of its changes.
+    let has_timed_faults =
+        ["/hard_worlds/", "/proxy/", "/conversations/"].iter().any(|folder| name.contains(folder));
     let is_interop = name.starts_with("interop/") && !has_timed_faults;
     name.contains("/tests/") || name.ends_with("tests.rs") || is_interop
 }
