@@ -18,7 +18,7 @@ async fn handle(
     context: &RequestContext,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    if let Some(response) = context.forward(&request, error_response).await {
+    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
         return response;
     }
     let keeps_factor = !request.allow_replication_factor_change;

@@ -43,7 +43,7 @@ async fn create(
     context: &RequestContext,
     request: CreatePartitionsRequest,
 ) -> Vec<CreatePartitionsTopicResult> {
-    if let Some(response) = context.forward(&request, error_response).await {
+    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
         return response.results;
     }
     let names = each(&request.topics, |topic| topic.name.clone());

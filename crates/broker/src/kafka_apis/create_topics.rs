@@ -42,7 +42,7 @@ async fn handle(
 }
 
 async fn create(context: &RequestContext, request: CreateTopicsRequest) -> Vec<CreatableTopicResult> {
-    if let Some(response) = context.forward(&request, error_response).await {
+    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
         return response.topics;
     }
     let names = each(&request.topics, |topic| topic.name.clone());

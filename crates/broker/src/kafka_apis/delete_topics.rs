@@ -40,7 +40,7 @@ async fn handle(
     let topics =
         each(&requested, |(name, topic_id)| DeleteTopicState { name: name.clone(), topic_id: *topic_id });
     let accepted = DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: request.timeout_ms };
-    if let Some(forwarded) = context.forward(&accepted, error_response).await {
+    if let Some(forwarded) = context.forward_in_time(&accepted, request.timeout_ms, error_response).await {
         responses.extend(forwarded.responses);
     } else {
         let results = context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;

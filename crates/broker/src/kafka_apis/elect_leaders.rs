@@ -38,7 +38,7 @@ async fn handle(
         UNCLEAN => ElectionKind::Unclean,
         _ => return refused(ErrorCode::INVALID_REQUEST),
     };
-    if let Some(response) = context.forward(&request, error_response).await {
+    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
         return if response.error_code.is_ok() { response } else { refused(response.error_code) };
     }
     let partitions = request.topic_partitions.clone().map(|topics| {

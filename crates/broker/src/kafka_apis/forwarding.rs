@@ -14,6 +14,22 @@ use crate::node::{CONTROLLER_TIMEOUT, wait_for_new_controller};
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 impl RequestContext {
+    /// Like [`forward`](Self::forward), for a request with a timeout.
+    ///
+    /// With ZooKeeper, a timeout of 0 meant "do not wait for the result". Today's controller drops a request whose time is over before
+    /// it starts to work on it, so such a request changes nothing.
+    pub(super) async fn forward_in_time<R: Request<Response: Response>>(
+        &self,
+        request: &R,
+        timeout_ms: i32,
+        error_response: fn(&R, ErrorCode) -> R::Response,
+    ) -> Option<R::Response> {
+        if timeout_ms <= 0 {
+            return Some(error_response(request, ErrorCode::REQUEST_TIMED_OUT));
+        }
+        self.forward(request, error_response).await
+    }
+
     /// Returns the controller's response, or `None` if this broker must handle the request itself.
     ///
     /// During a failover, the request is sent again to the next controller. As in Kafka, a creation can then end in TOPIC_ALREADY_EXISTS

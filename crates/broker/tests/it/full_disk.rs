@@ -56,7 +56,11 @@ async fn deleting_a_topic_frees_space_on_a_full_disk() {
 
     let (_broker, mut client) = start(&disk).await;
     assert_eq!(client.produce("small", 0, batch(&["b"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
-    let delete = DeleteTopicsRequest { topic_names: vec!["large".to_owned()], ..Default::default() };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["large".to_owned()],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     assert_eq!(client.call(5, &delete).await.responses[0].error_code, ErrorCode::NONE);
     let offset = produce_until_accepted(&mut client, "small").await;
     assert_eq!(client.read_all("small", 0, 0).await[0], (0, "a".to_owned()));

@@ -89,6 +89,7 @@ async fn restarted_broker_has_the_same_port_and_topics() {
     let id = client.metadata(&["kept"]).await.topics[0].topic_id;
     let delete = milena_protocol::messages::DeleteTopicsRequest {
         topic_names: vec!["gone".to_owned()],
+        timeout_ms: 60_000,
         ..Default::default()
     };
     client.call(5, &delete).await;

@@ -61,7 +61,9 @@ async fn like_kafka_02_commit_for_a_deleted_topic_fails_on_a_broker_with_old_met
 
     let updates = Intercept::on(ApiKey::UpdateMetadata).with_brokers();
     let _delayed = cluster.intercept(updates, InterceptAction::delay(SOON)).unwrap();
-    client.call(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() }).await;
+    client
+        .call(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1, ..Default::default() })
+        .await;
     assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::NONE);
     assert_eq!(commit(&mut client, 0, -1).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }

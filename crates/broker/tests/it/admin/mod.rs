@@ -203,8 +203,11 @@ async fn topics_can_be_created_extended_and_deleted() {
 
     client.produce("t2", 1, batch(&["kept"])).await;
     let grow = |name: &str, count| CreatePartitionsTopic { name: name.to_owned(), count, assignments: None };
-    let request =
-        CreatePartitionsRequest { topics: vec![grow("t2", 4), grow("nope", 4)], ..Default::default() };
+    let request = CreatePartitionsRequest {
+        topics: vec![grow("t2", 4), grow("nope", 4)],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     let response = client.call(3, &request).await;
     let codes: Vec<_> = response.results.iter().map(|r| (r.name.as_str(), r.error_code)).collect();
     assert_eq!(codes, [("t2", ErrorCode::NONE), ("nope", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)]);
@@ -213,7 +216,8 @@ async fn topics_can_be_created_extended_and_deleted() {
     assert_eq!(client.read_all("t2", 1, 0).await, [(0, "kept".to_owned())]);
 
     let id = client.metadata(&["t3"]).await.topics[0].topic_id;
-    let by_name = DeleteTopicsRequest { topic_names: vec!["t2".to_owned()], ..Default::default() };
+    let by_name =
+        DeleteTopicsRequest { topic_names: vec!["t2".to_owned()], timeout_ms: 60_000, ..Default::default() };
     assert_eq!(client.call(5, &by_name).await.responses[0].error_code, ErrorCode::NONE);
     let state = |name: Option<&str>, topic_id| DeleteTopicState { name: name.map(str::to_owned), topic_id };
     let mixed = DeleteTopicsRequest {
@@ -223,6 +227,7 @@ async fn topics_can_be_created_extended_and_deleted() {
             state(None, Uuid::ZERO),
             state(Some("t2"), Uuid::ZERO),
         ],
+        timeout_ms: 60_000,
         ..Default::default()
     };
     let response = client.call(6, &mixed).await;
@@ -357,7 +362,8 @@ async fn waiting_fetch_gets_an_error_when_the_topic_is_deleted() {
     client.create_topic("t", 1, &[]).await;
     let request = crate::support::fetch_request("t", 0, 0, 3_600_000);
     waiting.send(12, &request).await;
-    let delete = DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() };
+    let delete =
+        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 60_000, ..Default::default() };
     client.call(5, &delete).await;
     let (_, response) = waiting.receive::<milena_protocol::messages::FetchResponse>(ApiKey::Fetch, 12).await;
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -540,12 +546,14 @@ async fn request_with_more_than_10000_partitions_is_rejected() {
     client.create_topic("b", 2, &[]).await;
     let grow = |name: &str, count| CreatePartitionsTopic { name: name.to_owned(), count, assignments: None };
     let topics = vec![grow("a", 5_002), grow("b", 5_003)];
-    let response = client.call(3, &CreatePartitionsRequest { topics, ..Default::default() }).await;
+    let response =
+        client.call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() }).await;
     let codes: Vec<_> = response.results.iter().map(|topic| topic.error_code).collect();
     assert_eq!(codes, [ErrorCode::POLICY_VIOLATION; 2]);
     // Topics that get no new partitions do not count.
     let topics = vec![grow("a", 3), grow("b", 1), grow("nope", 10_000)];
-    let response = client.call(3, &CreatePartitionsRequest { topics, ..Default::default() }).await;
+    let response =
+        client.call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() }).await;
     let codes: Vec<_> = response.results.iter().map(|topic| topic.error_code).collect();
     let expected = [ErrorCode::NONE, ErrorCode::INVALID_PARTITIONS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
     assert_eq!(codes, expected);
@@ -571,7 +579,8 @@ async fn many_partitions_are_created_and_deleted_with_few_syncs() {
     });
     client.create_topic("t", 100, &[]).await;
     assert!(syncs.swap(0, Ordering::Relaxed) < 20);
-    let delete = DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() };
+    let delete =
+        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 60_000, ..Default::default() };
     assert_eq!(client.call(5, &delete).await.responses[0].error_code, ErrorCode::NONE);
     assert!(syncs.swap(0, Ordering::Relaxed) < 20);
 }

@@ -208,7 +208,13 @@ async fn topics(table: &mut RightsTable) {
     table.needs(.., create_topic("t", 1), &[on_topic(Create, "t")]).await;
     table.needs(.., create_partitions("t", 2), &[on_topic(Alter, "t")]).await;
     let by_id = DeleteTopicState { name: None, topic_id: topic_id(&table.broker, "new") };
-    table.needs(6.., message!(DeleteTopicsRequest { topics: vec![by_id] }), &[on_topic(Delete, "new")]).await;
+    table
+        .needs(
+            6..,
+            message!(DeleteTopicsRequest { topics: vec![by_id], timeout_ms: 60_000 }),
+            &[on_topic(Delete, "new")],
+        )
+        .await;
     table.needs(..6, delete_topic("new"), &[on_topic(Delete, "new")]).await;
     for (resource_type, name, acl) in [
         (2, "t", on_topic(DescribeConfigs, "t")),

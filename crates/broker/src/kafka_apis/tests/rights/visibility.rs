@@ -79,7 +79,10 @@ async fn security_49_topic_id_does_not_reveal_the_name() {
     let topic_id = topic_id(&broker, "secret");
     let metadata =
         message!(MetadataRequest { topics: Some(vec![MetadataRequestTopic { name: None, topic_id }]) });
-    let delete = message!(DeleteTopicsRequest { topics: vec![DeleteTopicState { name: None, topic_id }] });
+    let delete = message!(DeleteTopicsRequest {
+        topics: vec![DeleteTopicState { name: None, topic_id }],
+        timeout_ms: 60_000
+    });
     for response in [
         format!("{:?}", call(&broker, "alice", 12, &metadata).await),
         format!("{:?}", call(&broker, "alice", 6, &delete).await),
