@@ -93,7 +93,7 @@ settings! {
     /// Ignored.
     "preallocate" preallocate: bool = false, BOOLEAN, broker("log.preallocate");
     /// Size of a partition in bytes above which old segments are deleted.
-    "retention.bytes" retention_bytes: i64 = -1, long(0..).or_unlimited(), broker("log.retention.bytes"), remembered;
+    "retention.bytes" retention_bytes: i64 = -1, long(..), broker("log.retention.bytes"), remembered;
     /// Age in milliseconds at which old segments are deleted.
     "retention.ms" retention_ms: i64 = 7 * DAY_MS, long(0..).or_unlimited(), broker("log.retention.ms"), remembered;
     /// The size in bytes at which a segment is rolled.

@@ -52,6 +52,10 @@ impl QuotaEntityType {
         }
     }
 
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        [Self::User, Self::ClientId, Self::Ip].into_iter().find(|known| known.name() == name)
+    }
+
     /// Collects the parts of an entity or of a filter by their type.
     ///
     /// # Errors
@@ -61,8 +65,7 @@ impl QuotaEntityType {
     ) -> Result<BTreeMap<Self, T>, String> {
         let mut by_type = BTreeMap::new();
         for (name, part) in parts {
-            let known = [Self::User, Self::ClientId, Self::Ip].into_iter().find(|known| known.name() == name);
-            let known = known
+            let known = Self::from_name(name)
                 .ok_or_else(|| format!("Unknown entity type `{name:.200}`: use user, client-id or ip."))?;
             if by_type.insert(known, part).is_some() {
                 return Err(format!("The entity type {name} occurs more than once."));

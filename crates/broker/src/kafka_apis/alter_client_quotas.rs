@@ -1,5 +1,6 @@
 //! AlterClientQuotas (key 49), versions 0 and 1. Any broker handles it. All brokers apply the quotas before the response is sent.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use milena_protocol::ErrorCode;
@@ -23,7 +24,7 @@ async fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> 
         if repeated_entities.contains(&entity) {
             return Err("The request names the entity more than once.".to_owned());
         }
-        entry.ops.iter().try_for_each(|op| check_op(op, &entity))?;
+        entry.ops.iter().filter(|op| !op.remove).try_for_each(|op| check_op(op, &entity))?;
         match repeated(entry.ops.iter().map(|op| &op.key)).first() {
             Some(key) => Err(format!("Duplicate quota key {key}.")),
             None => Ok((SettingResource::Quota(entity), entry.ops.clone())),
@@ -49,7 +50,8 @@ async fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> 
 
 fn parse_entity(entry: &EntryData) -> Result<ClientQuotaEntity, String> {
     let parts = entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.clone()));
-    let mut entity = QuotaEntityType::collect(parts)?;
+    // As in Kafka, the last part of a type counts.
+    let mut entity = QuotaEntityType::collect(BTreeMap::from_iter(parts).into_iter())?;
     if entity.is_empty() || entity.values().flatten().any(String::is_empty) {
         return Err("The entity or one of its names is empty: use a null name for the default.".to_owned());
     }
@@ -60,7 +62,7 @@ fn parse_entity(entry: &EntryData) -> Result<ClientQuotaEntity, String> {
     Ok(entity)
 }
 
-fn check_op(OpData { key, value, remove }: &OpData, entity: &ClientQuotaEntity) -> Result<(), String> {
+fn check_op(OpData { key, value, .. }: &OpData, entity: &ClientQuotaEntity) -> Result<(), String> {
     let is_ip = entity.contains_key(&QuotaEntityType::Ip);
     let known = QuotaType::ALL.into_iter().filter(|quota| (*quota == QuotaType::ConnectionCreation) == is_ip);
     let Some(quota) = known.clone().find(|quota| quota.key() == key) else {
@@ -68,10 +70,13 @@ fn check_op(OpData { key, value, remove }: &OpData, entity: &ClientQuotaEntity) 
         return Err(format!("Invalid quota key `{key:.200}` for this entity: use {}.", known.join(", ")));
     };
     let allows_fraction = matches!(quota, QuotaType::Request | QuotaType::ControllerMutation);
-    if *remove || (value.is_finite() && *value > 0.0 && (allows_fraction || value.fract() == 0.0)) {
+    let max = if is_ip { i32::MAX.into() } else { i64::MAX };
+    let is_whole = value.fract() == 0.0 && *value <= max as f64;
+    if value.is_finite() && *value > 0.0 && (allows_fraction || is_whole) {
         return Ok(());
     }
-    let number = if allows_fraction { "a number" } else { "a whole number" };
+    let number =
+        if allows_fraction { "a number".to_owned() } else { format!("a whole number up to {max} and") };
     Err(format!("Quota {key} is {value}, but must be {number} greater than 0."))
 }
 

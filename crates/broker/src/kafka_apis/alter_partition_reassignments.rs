@@ -8,7 +8,7 @@ use milena_protocol::messages::alter_partition_reassignments_response::{
 };
 use milena_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
-use super::{ApiRow, RequestContext, row};
+use super::{ApiRow, RequestContext, each, row};
 use crate::control_plane::controller::ControllerError;
 
 pub(super) const API: ApiRow =
@@ -64,8 +64,16 @@ fn to_response(
 }
 
 fn error_response(
-    _: &AlterPartitionReassignmentsRequest,
+    request: &AlterPartitionReassignmentsRequest,
     error_code: ErrorCode,
 ) -> AlterPartitionReassignmentsResponse {
-    AlterPartitionReassignmentsResponse { error_code, ..Default::default() }
+    let responses = each(&request.topics, |topic| ReassignableTopicResponse {
+        name: topic.name.clone(),
+        partitions: each(&topic.partitions, |partition| ReassignablePartitionResponse {
+            partition_index: partition.partition_index,
+            error_code,
+            error_message: None,
+        }),
+    });
+    AlterPartitionReassignmentsResponse { error_code, responses, ..Default::default() }
 }

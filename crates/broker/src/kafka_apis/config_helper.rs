@@ -180,8 +180,13 @@ fn without_value(name: &str, config_type: ConfigType, doc: String) -> Entry {
 
 /// Adds a source that counts more than the earlier ones, if it has a value.
 fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
-    let Some(value) = value else { return };
-    (entry.value, entry.config_source) = ((!entry.is_sensitive).then(|| value.to_owned()), source);
+    let Some(value) = value.map(str::trim) else { return };
+    let value = if entry.config_type == type_code(ConfigType::Boolean) {
+        value.to_lowercase()
+    } else {
+        value.to_owned()
+    };
+    (entry.value, entry.config_source) = ((!entry.is_sensitive).then_some(value), source);
     entry
         .synonyms
         .insert(0, DescribeConfigsSynonym { name: entry.name.clone(), value: entry.value.clone(), source });

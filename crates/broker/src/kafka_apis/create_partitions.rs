@@ -19,10 +19,10 @@ async fn handle(
 ) -> CreatePartitionsResponse {
     let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
     let check = |CreatePartitionsTopic { name, count, .. }: &CreatePartitionsTopic| {
-        rights.authorize(AclOperation::Alter, Resource::Topic(name))?;
         if repeated.contains(name) {
             return Err(repeated_topic(name));
         }
+        rights.authorize(AclOperation::Alter, Resource::Topic(name))?;
         let current = context.broker.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
         let added = current.and_then(|current| usize::try_from(*count).ok()?.checked_sub(current));
         context.record_mutations(added.filter(|_| !request.validate_only).unwrap_or(0))

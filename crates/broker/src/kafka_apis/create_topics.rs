@@ -23,10 +23,10 @@ async fn handle(
 ) -> CreateTopicsResponse {
     let repeated = repeated(request.topics.iter().map(|topic| &topic.name));
     let check = |topic: &CreatableTopic| {
-        rights.authorize_creation(&topic.name)?;
         if repeated.contains(&topic.name) {
             return Err(repeated_topic(&topic.name));
         }
+        rights.authorize_creation(&topic.name)?;
         context.record_mutations(if request.validate_only { 0 } else { new_partitions(context, topic) })
     };
     let (mut accepted, mut rejected) = (Vec::new(), Vec::new());

@@ -16,8 +16,15 @@ const DEFAULT_NAME: i8 = 1;
 const ANY_NAME: i8 = 2;
 
 fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
+    // Kafka assumes that a later version knows such a type.
+    let has_unknown_type = |part: &ComponentData| {
+        !part.entity_type.is_empty() && QuotaEntityType::from_name(&part.entity_type).is_none()
+    };
     let (error_code, error_message, entries) = match describe(context, &request) {
         Ok(entries) => (ErrorCode::NONE, None, Some(entries)),
+        Err(message) if request.components.iter().any(has_unknown_type) => {
+            (ErrorCode::UNSUPPORTED_VERSION, Some(message), None)
+        }
         Err(message) => (ErrorCode::INVALID_REQUEST, Some(message), None),
     };
     DescribeClientQuotasResponse { error_code, error_message, entries, ..Default::default() }

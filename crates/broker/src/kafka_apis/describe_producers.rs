@@ -11,6 +11,7 @@ use milena_security::acl::AclOperation;
 
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
+use crate::control_plane::controller::validate_topic_name;
 
 pub(super) const API: ApiRow = row!(DescribeProducersRequest, 0..=0, blocking, [rights], error_response);
 
@@ -26,6 +27,7 @@ fn handle(
         topic.partition_indexes.dedup();
     }
     response(&request, |topic, number| {
+        validate_topic_name(topic).map_err(|_| ErrorCode::INVALID_TOPIC_EXCEPTION)?;
         let partition = context
             .broker
             .partition(rights.authorize(AclOperation::Read, Resource::Topic(topic))?, number)?;

@@ -50,7 +50,11 @@ fn handle(
         let topic = match find(&snapshot, &rights, name) {
             Ok(topic) => topic,
             Err(code) => {
-                response.topics.push(failed(name, code));
+                let topic_authorized_operations = rights.authorized_operations(
+                    code != ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                    Resource::Topic(name),
+                );
+                response.topics.push(DescribedTopic { topic_authorized_operations, ..failed(name, code) });
                 continue;
             }
         };

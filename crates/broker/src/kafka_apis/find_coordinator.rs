@@ -1,7 +1,7 @@
 //! FindCoordinator (key 10), versions 0 to 6.
 //!
 //! The coordinator is the leader of the key's partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state`. The first
-//! request creates that topic. An unknown key type gets UNSUPPORTED_VERSION, because clients would repeat a retriable error without end.
+//! request creates that topic. An unknown key type gets INVALID_REQUEST, because clients would repeat a retriable error without end.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
@@ -83,17 +83,18 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         error_message: Some(message.to_owned()),
         ..Default::default()
     };
+    let Some(topic) = topic_of(key_type) else {
+        return no_coordinator(
+            key,
+            ErrorCode::INVALID_REQUEST,
+            "This broker does not serve this kind of group.",
+        );
+    };
     let (operation, resource) = needed_right(&key, key_type);
     if let Err(denied) = rights.authorize(operation, resource) {
         return no_coordinator(key.clone(), denied.code(), &denied.to_string());
     }
-    let Some(topic) = topic_of(key_type) else {
-        return no_coordinator(
-            key,
-            ErrorCode::UNSUPPORTED_VERSION,
-            "This broker does not serve this kind of group.",
-        );
-    };
+
     let partition = match key_type {
         TRANSACTION => context.broker.transactions.runtime().partition_for(&key),
         SHARE if SharePartitionKey::parse(&key).is_none() => {

@@ -39,12 +39,13 @@ pub(super) async fn handle(
         repeated(request.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)));
     let check = |resource: &AlterConfigsResource| {
         let named = (resource.resource_type, resource.resource_name.as_str());
-        let target = ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?;
         if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
             let message = format!("The request names {} more than once.", resource.resource_name);
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
         }
-        Ok((target, changes(resource)?))
+        // As in Kafka, a malformed request is refused before the rights are checked.
+        let changes = changes(resource)?;
+        Ok((ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?, changes))
     };
     let validate_only = request.validate_only;
     let mut results = vec![Ok(()); request.resources.len()];
@@ -174,8 +175,20 @@ fn validate_subscription(values: &SettingValues) -> AlterResult {
 }
 
 fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, ControllerError> {
+    if let Some(name) = repeated(resource.configs.iter().map(|config| &config.name)).first() {
+        return refuse(
+            ErrorCode::INVALID_REQUEST,
+            format!("Error due to duplicate config keys: {name} occurs twice."),
+        );
+    }
     let mut changes = Vec::new();
     for config in &resource.configs {
+        if config.value.is_none() && config.config_operation != DELETE {
+            return refuse(
+                ErrorCode::INVALID_REQUEST,
+                format!("Null value not supported for: {}", config.name),
+            );
+        }
         let op = match config.config_operation {
             SET => ConfigOp::Set,
             DELETE => ConfigOp::Delete,

@@ -173,25 +173,32 @@ impl MetadataQuery<'_> {
         match self.snapshot.topic(&name) {
             _ if is_denied(&name) => unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name), Uuid::ZERO),
             Some(topic) => self.known(topic),
-            None if validate_topic_name(&name).is_err() => {
-                unknown(ErrorCode::INVALID_TOPIC_EXCEPTION, Some(name), Uuid::ZERO)
+            None => {
+                let code = match validate_topic_name(&name) {
+                    Ok(()) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                    Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
+                };
+                MetadataResponseTopic {
+                    topic_authorized_operations: self.operations_on(&name),
+                    ..unknown(code, Some(name), Uuid::ZERO)
+                }
             }
-            None => unknown(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(name), Uuid::ZERO),
         }
     }
 
+    fn operations_on(&self, topic: &str) -> i32 {
+        self.rights
+            .authorized_operations(self.request.include_topic_authorized_operations, Resource::Topic(topic))
+    }
+
     fn known(&self, topic: &TopicMetadata) -> MetadataResponseTopic {
-        let operations = self.rights.authorized_operations(
-            self.request.include_topic_authorized_operations,
-            Resource::Topic(&topic.name),
-        );
         MetadataResponseTopic {
             error_code: ErrorCode::NONE,
             name: Some(topic.name.to_string()),
             topic_id: topic.id,
             is_internal: is_internal_topic(&topic.name),
             partitions: topic.partitions().iter().map(|partition| self.partition(partition)).collect(),
-            topic_authorized_operations: operations,
+            topic_authorized_operations: self.operations_on(&topic.name),
         }
     }
 

@@ -188,18 +188,27 @@ impl ControllerEngine {
         changes: Vec<ConfigChange>,
         validate_only: bool,
     ) -> Result<(), ControllerError> {
-        let Some(topic) = self.state.topics.get(name) else {
+        // Kafka checks the changes, the name and the values before it looks for the topic.
+        let topic = self.state.topics.get(name);
+        let configs = apply_config_changes(
+            topic.map(|topic| topic.configs.clone()).unwrap_or_default(),
+            changes,
+            |name| match name {
+                "cleanup.policy" => LogConfig::default().get(name),
+                _ => SettingScope::Topic.default_list(name),
+            },
+        )?;
+        let code =
+            if name.is_empty() { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
+        validate_topic_name(name).or_else(|message| refuse(code, message))?;
+        let configs =
+            validate_configs(configs.into_iter().map(|(name, value)| (name, Some(value))).collect())?;
+        let Some(topic) = topic else {
             return refuse(
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 format!("The topic '{name}' does not exist."),
             );
         };
-        let configs = apply_config_changes(topic.configs.clone(), changes, |name| match name {
-            "cleanup.policy" => LogConfig::default().get(name),
-            _ => SettingScope::Topic.default_list(name),
-        })?;
-        let configs =
-            validate_configs(configs.into_iter().map(|(name, value)| (name, Some(value))).collect())?;
         if validate_only {
             return Ok(());
         }
@@ -379,6 +388,12 @@ fn validate_configs(
             })
             .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
         checked.insert(name, value);
+    }
+    if config.min_compaction_lag_ms > config.max_compaction_lag_ms {
+        return refuse(
+            ErrorCode::INVALID_CONFIG,
+            "min.compaction.lag.ms must not exceed max.compaction.lag.ms.",
+        );
     }
     Ok(checked)
 }

@@ -42,7 +42,7 @@ const PRODUCE: &str = "producer_byte_rate";
 async fn security_52_invalid_quota_does_not_affect_the_others() {
     let broker = start_with("user=a", PRODUCE, 1.0).await;
     let values = [0.0, -1.0, 1.5, f64::NAN, f64::INFINITY].map(|value| entry("user", PRODUCE, value));
-    let entities = ["", "group", "user=", "user user=b", "ip"].map(|entity| entry(entity, PRODUCE, 1.0));
+    let entities = ["", "group", "user=", "ip"].map(|entity| entry(entity, PRODUCE, 1.0));
     let addresses =
         ["user", "ip user", "ip=host"].map(|entity| entry(entity, "connection_creation_rate", 1.0));
     for invalid in values.into_iter().chain(entities).chain(addresses).chain([entry("user", "no_such", 1.0)])
@@ -52,6 +52,8 @@ async fn security_52_invalid_quota_does_not_affect_the_others() {
     }
     assert_eq!(alter(&broker, vec![entry("user=a", PRODUCE, 3.0)], true).await, [OK]);
     assert_eq!(describe(&broker, vec![], false).await, [2.0]);
+    assert_eq!(alter(&broker, vec![entry("user user=a", PRODUCE, 4.0)], false).await, [OK]);
+    assert_eq!(describe(&broker, vec![], false).await, [4.0], "the last part of a type counts");
 }
 
 #[tokio::test]
