@@ -81,6 +81,13 @@ async fn respond(
         let outcome = context.reply(FetchResponse { error_code, ..Default::default() })?;
         Ok((outcome, None))
     };
+    // Kafka has no better code for an unknown isolation level. Reading uncommitted records instead would hide the client's mistake.
+    if !(0..=READ_COMMITTED).contains(&request.isolation_level) {
+        let error_code = ErrorCode::UNKNOWN_SERVER_ERROR;
+        let mut response = FetchResponse { error_code, ..error_response(&request, error_code) };
+        response.responses.retain(|_| context.version() < TOPIC_ID_VERSION);
+        return Ok((context.reply(response)?, None));
+    }
     let is_client = *context.session.listener != *context.broker.config.inter_broker_listener();
     if replica_id(&request, &context) >= 0
         && (is_client || rights.authorize(AclOperation::ClusterAction, Resource::Cluster).is_err())
@@ -385,11 +392,15 @@ impl FetchParams {
         let requested = &cached.requested;
         let partition = match &cached.partition {
             Ok(partition) => partition,
+            // Kafka resolves a topic id only once in a session, so it reports a deleted topic as it would by name.
+            Err(ErrorCode::UNKNOWN_TOPIC_ID) if cached.was_found() && self.follower.is_none() => {
+                return refused(requested, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, result);
+            }
             Err(code) => return refused(requested, *code, result),
         };
         let mocked = self.mocked(partition, requested);
         let view = partition.view();
-        let role = match partition.check_replica(requested.current_leader_epoch) {
+        let role = match partition.check_replica(requested.current_leader_epoch.max(-1)) {
             Ok(_) if mocked.is_leaderless => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             Ok(Role::Follower(_)) if mocked.follower_start > Some(requested.fetch_offset) => {
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE)
@@ -420,6 +431,9 @@ impl FetchParams {
             records: Some(Bytes::new()),
             ..Default::default()
         };
+        if self.follower.is_none() && requested.last_fetched_epoch > partition.leader_epoch() {
+            return refused(requested, ErrorCode::OFFSET_OUT_OF_RANGE, result);
+        }
         if let Some(end) = partition.diverging_epoch(requested.last_fetched_epoch, requested.fetch_offset) {
             if let Err(code) = view.check() {
                 return refused(requested, code, result);
@@ -630,13 +644,19 @@ fn known_to_follower(cached: &CachedPartition) -> (i64, i64) {
 
 fn refused(requested: &FetchPartition, error_code: ErrorCode, result: &mut PartitionReads) -> PartitionData {
     result.must_respond = true;
+    let is_before_read = matches!(
+        error_code,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            | ErrorCode::UNKNOWN_TOPIC_ID
+            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    );
     PartitionData {
         partition_index: requested.partition,
         error_code,
         high_watermark: -1,
         last_stable_offset: -1,
         log_start_offset: -1,
-        current_leader: LeaderIdAndEpoch::default(),
+        aborted_transactions: is_before_read.then(Vec::new),
         preferred_read_replica: -1,
         records: Some(Bytes::new()),
         ..Default::default()

@@ -26,6 +26,7 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
+const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
 /// The replica id of consumers.
 const CONSUMER: i32 = -1;
@@ -39,7 +40,8 @@ fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights)
         // Replicas and debugging consumers (−2) read up to the log end offset.
         _ if request.replica_id != CONSUMER => Reader::Replica,
         READ_COMMITTED => Reader::Committed,
-        _ => Reader::Uncommitted,
+        READ_UNCOMMITTED => Reader::Uncommitted,
+        _ => return error_response(&request, ErrorCode::UNKNOWN_SERVER_ERROR),
     };
     // As in Kafka. Otherwise one request could decompress the same batch 100,000 times.
     let repeated = repeated(request.topics.iter().flat_map(|topic| {
@@ -137,13 +139,14 @@ fn position(offset: i64, leader_epoch: i32) -> TimestampAndOffset {
     TimestampAndOffset { timestamp: UNKNOWN, offset, leader_epoch }
 }
 
-/// The first version with a special meaning for a negative timestamp. Unknown negative values are searched for as a time, like in Kafka.
+/// The first version with a special meaning for a negative timestamp. No version supports the other negative values.
 fn first_version(timestamp: i64) -> i16 {
     match timestamp {
         MAX_TIMESTAMP => 7,
         EARLIEST_LOCAL => 8,
         LATEST_TIERED => 9,
         EARLIEST_PENDING_UPLOAD => 11,
+        ..EARLIEST_PENDING_UPLOAD => i16::MAX,
         _ => API.versions.min,
     }
 }

@@ -18,7 +18,7 @@ use milena_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
 use milena_protocol::messages::{ProduceRequest, ProduceResponse, TopicProduceData};
-use milena_protocol::records::{BatchHeader, Compression};
+use milena_protocol::records::{BatchHeader, Compression, RecordBatches};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 use milena_storage::{AppendOrigin, TransactionCheck};
@@ -362,8 +362,10 @@ impl RequestAppender {
         index: i32,
         records: Option<Bytes>,
     ) -> Result<(Arc<Partition>, Appended), AppendRejection> {
-        let records = records.unwrap_or_default();
+        let mut records = records.unwrap_or_default();
         let partition = self.find_partition(topic, topic_id, index, &records)?;
+        // As in Kafka, bytes after the batch are ignored if they are too few for another one.
+        records.truncate(only_batch_header(&records)?.size_in_bytes());
         let append = LeaderAppend {
             check: self
                 .transaction
@@ -376,7 +378,13 @@ impl RequestAppender {
             now_ms: self.broker.clock.now_ms(),
             now: self.broker.replica_manager.now(),
         };
-        let appended = partition.append(append).await?;
+        let appended = partition.append(append).await.map_err(|rejection| match rejection.code {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::CORRUPT_MESSAGE => {
+                rejection
+            }
+            // A producer learns from this offset whether retention has removed its last batch.
+            _ => AppendRejection { log_start_offset: partition.reader().log_start_offset(), ..rejection },
+        })?;
         if let Some(client) = &self.client {
             let records = appended.info.last_offset.abs_diff(appended.info.first_offset) + 1;
             client.record_append(topic.name(), index, records, Instant::now());
@@ -403,20 +411,27 @@ impl RequestAppender {
         index: i32,
         records: &Bytes,
     ) -> Result<Arc<Partition>, AppendRejection> {
+        let partition = match self.version < TOPIC_ID_VERSION {
+            true => self.broker.partition(topic, index),
+            false => self.broker.partition_of(topic, topic_id, index),
+        };
+        // The order of these checks is Kafka's.
+        if let Err(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = partition
+            && !is_internal_topic(topic.name())
+        {
+            return Err(code.into());
+        }
+        self.check_first_batch(records)?;
         if ![NO_ACKS, LEADER_ACKS, ALL_ACKS].contains(&self.request.acks) {
             return Err(ErrorCode::INVALID_REQUIRED_ACKS.into());
         }
         if is_internal_topic(topic.name()) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
-        self.check_first_batch(records)?;
         if self.broker.faults.intercepts.partitions.get(topic.name(), index).is_leaderless {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
-        Ok(match self.version < TOPIC_ID_VERSION {
-            true => self.broker.partition(topic, index)?,
-            false => self.broker.partition_of(topic, topic_id, index)?,
-        })
+        Ok(partition?)
     }
 
     /// Checks the first batch against the request's version and transactional id (Kafka: `ProduceRequest.validateRecords`).
@@ -435,19 +450,23 @@ impl RequestAppender {
                 "Produce requests before version 7 are not allowed to use ZStandard compression.",
             );
         }
+        if header.base_offset != 0 {
+            return refuse(ErrorCode::INVALID_RECORD, "The base offset of a produced batch must be 0.");
+        }
         Ok(())
     }
 }
 
 /// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for damage that a retry can cure: a length
 /// or a format that no batch can have, and later a wrong checksum. A batch that is missing, incomplete or in an old format is INVALID_RECORD.
-fn only_batch_header(records: &[u8]) -> Result<BatchHeader, AppendRejection> {
+fn only_batch_header(records: &Bytes) -> Result<BatchHeader, AppendRejection> {
     let length = records.get(8..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes);
     let is_corrupt = length.is_some_and(|length| length < MIN_BATCH_LENGTH)
         || records.get(16).is_some_and(|magic| *magic > 2);
     let code = if is_corrupt { ErrorCode::CORRUPT_MESSAGE } else { ErrorCode::INVALID_RECORD };
     match BatchHeader::parse(records) {
         Ok(header) if header.size_in_bytes() == records.len() => Ok(header),
+        Ok(header) if RecordBatches::new(records.clone()).take(2).count() == 1 => Ok(header),
         Ok(_) => Err(AppendRejection::new(code, "A partition needs exactly one complete record batch.")),
         Err(error) => Err(AppendRejection::new(code, error.to_string())),
     }
@@ -466,6 +485,7 @@ fn to_response(index: i32, result: Result<&Appended, &AppendRejection>) -> Parti
             index,
             error_code: refusal.code,
             base_offset: -1,
+            log_start_offset: refusal.log_start_offset,
             error_message: refusal.message.clone(),
             // Clients fall back to `error_message`. A message for each record could make the response much larger than the request.
             record_errors: each(&refusal.refused_records, |&batch_index| BatchIndexAndErrorMessage {

@@ -113,13 +113,21 @@ impl FetchContext {
                 cache.remove(request.session_id);
             }
             cache.remove_older_sessions_of(client);
-            if request.session_epoch == INITIAL_EPOCH && bytes > 0 {
+            if request.session_epoch == INITIAL_EPOCH {
                 session_id = cache.create_session(bytes, client, now, random_id);
             }
         }
+        if is_incremental && bytes == 0 && client.follower.is_none() {
+            // A client that has removed its last partition needs no session any more.
+            sessions.lock().remove(std::mem::replace(&mut session_id, NO_SESSION));
+        }
         partitions.clock.set(now);
         let fetch = Self { sessions: sessions.clone(), session_id, client, is_incremental, partitions };
-        if is_incremental && bytes != before && !sessions.lock().resize(session_id, bytes) {
+        if is_incremental
+            && session_id != NO_SESSION
+            && bytes != before
+            && !sessions.lock().resize(session_id, bytes)
+        {
             // The client sends a full request next, and gets a new session if there is room.
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
@@ -345,7 +353,8 @@ impl CachedPartitions {
                 self.add(&key, requested);
             }
         }
-        if !is_follower {
+        // A full request has nothing to forget.
+        if !is_follower && ![INITIAL_EPOCH, FINAL_EPOCH].contains(&request.session_epoch) {
             self.forget_all(request);
         }
     }
@@ -524,6 +533,11 @@ impl CachedPartitions {
 }
 
 impl CachedPartition {
+    /// Whether an earlier lookup has found the partition.
+    pub(crate) fn was_found(&self) -> bool {
+        self.registration.is_some()
+    }
+
     /// Whether the response must include this partition. Remembers the offsets as sent (Kafka: `CachedPartition.maybeUpdateResponseData`).
     fn answered(&mut self, data: &PartitionData) -> bool {
         let current = ResponseOffsets {

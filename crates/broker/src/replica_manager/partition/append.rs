@@ -46,6 +46,8 @@ pub(crate) struct AppendRejection {
     pub(crate) message: Option<String>,
     /// The indexes of the records that caused the error. Empty if the error is about the whole batch.
     pub(crate) refused_records: Vec<i32>,
+    /// −1 if the response does not report it.
+    pub(crate) log_start_offset: i64,
 }
 
 impl AppendRejection {
@@ -56,7 +58,7 @@ impl AppendRejection {
 
 impl From<ErrorCode> for AppendRejection {
     fn from(code: ErrorCode) -> Self {
-        Self { code, message: None, refused_records: Vec::new() }
+        Self { code, message: None, refused_records: Vec::new(), log_start_offset: -1 }
     }
 }
 

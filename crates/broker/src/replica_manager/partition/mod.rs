@@ -193,7 +193,7 @@ impl Partition {
         }
         let state = self.state.lock();
         let leader_epoch = state.roles().leader_epoch;
-        if current_leader_epoch >= 0 && current_leader_epoch < leader_epoch {
+        if current_leader_epoch != -1 && current_leader_epoch < leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
         if current_leader_epoch > leader_epoch {
