@@ -9,7 +9,7 @@ use milena_protocol::messages::delete_groups_response::DeletableGroupResult;
 use milena_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use milena_security::acl::AclOperation;
 
-use super::{ApiRow, RequestContext, each, row};
+use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::PendingResponse;
 use crate::network::{CloseReason, Reply};
@@ -23,7 +23,7 @@ async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut responses = Vec::new();
-    for group_id in request.groups_names {
+    for group_id in distinct(request.groups_names, String::clone) {
         let response = match rights.authorize(AclOperation::Delete, Resource::Group(&group_id)) {
             Ok(_) => context.broker.groups.delete(group_id.clone()).await,
             Err(denied) => PendingResponse::failed(denied.code()),

@@ -48,6 +48,7 @@ async fn init_producer(
         if !rights.allows_on_any_topic(AclOperation::Write) {
             rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster)?;
         }
+        sender_of(request)?;
         return Ok(InitializedProducer {
             producer: ProducerInstance::new(broker.new_producer_id().await?, 0),
             ongoing: None,
@@ -60,16 +61,21 @@ async fn init_producer(
     if (request.enable2_pc || request.keep_prepared_txn) && !broker.config.transactions.two_phase_commit {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    let sender = match ProducerInstance::new(request.producer_id, request.producer_epoch) {
-        ProducerInstance::NONE => None,
-        sender @ ProducerInstance { id: 0.., epoch: 0.. } => Some(sender),
-        _ => return Err(ErrorCode::INVALID_REQUEST),
-    };
+
     let init = InitProducer {
         timeout_ms: (!request.enable2_pc).then_some(request.transaction_timeout_ms),
-        sender,
+        sender: sender_of(request)?,
         keeps_transaction: request.keep_prepared_txn,
         new_id: broker.new_producer_id().await?,
     };
     broker.transactions.init_producer(id, init).await.receive().await
+}
+
+/// Returns the producer that asks for its next epoch, or `None` for a new one.
+fn sender_of(request: &InitProducerIdRequest) -> Result<Option<ProducerInstance>, ErrorCode> {
+    match (request.producer_id, request.producer_epoch) {
+        (-1, -1) => Ok(None),
+        (-1, _) | (_, -1) => Err(ErrorCode::INVALID_REQUEST),
+        (id, epoch) => Ok(Some(ProducerInstance::new(id, epoch))),
+    }
 }

@@ -69,6 +69,7 @@ async fn handle(
         generation: request.generation_id_or_member_epoch,
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
+    let is_from_old_member = committer.generation >= 0 && !committer.supports_member_epochs;
     let witnessed = WitnessedCommit::new(&context, &committer, &accepted);
     if let Some(witness) = context.witness().filter(|_| !committer.member_id.is_empty()) {
         witness.record_member(
@@ -81,7 +82,7 @@ async fn handle(
     let response = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
         if let Err(error) = response.receive().await.map(|()| witnessed.record()) {
-            let error = commit_error(error, version);
+            let error = commit_error(error, is_from_old_member);
             // Kafka reports an error of the whole commit instead of OFFSET_METADATA_TOO_LARGE.
             let of_coordinator = [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE];
             for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
@@ -127,9 +128,9 @@ impl WitnessedCommit {
     }
 }
 
-fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
+fn commit_error(error: ErrorCode, is_from_old_member: bool) -> ErrorCode {
     match error {
-        ErrorCode::GROUP_ID_NOT_FOUND if version < MEMBER_EPOCH_VERSION => ErrorCode::ILLEGAL_GENERATION,
+        ErrorCode::GROUP_ID_NOT_FOUND if is_from_old_member => ErrorCode::ILLEGAL_GENERATION,
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
             ErrorCode::INVALID_COMMIT_OFFSET_SIZE
         }

@@ -58,8 +58,8 @@ async fn handle(
             let requested = |topic| requested_topic(&context, topic);
             let requested = group.topics.map(|topics| topics.into_iter().map(requested).collect());
             // Admin clients and classic members send neither a member id nor an epoch.
-            let member = Some((group.member_id.unwrap_or_default(), group.member_epoch))
-                .filter(|(id, epoch)| !id.is_empty() || *epoch >= 0);
+            let is_member = group.member_id.is_some() || group.member_epoch >= 0;
+            let member = is_member.then(|| (group.member_id.unwrap_or_default(), group.member_epoch));
             fetches.push((
                 group.group_id.clone(),
                 start_fetch(&context, &rights, group.group_id, member, requested).await,

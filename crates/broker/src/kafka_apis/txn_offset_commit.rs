@@ -25,7 +25,7 @@ pub(super) const API: ApiRow =
 const ABORTABLE_VERSION: i16 = 4;
 /// The first version that needs no AddOffsetsToTxn (KIP-890).
 const ADDING_VERSION: i16 = 5;
-/// The first version with topic ids and GROUP_ID_NOT_FOUND.
+/// The first version with topic ids, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
 const TOPIC_ID_VERSION: i16 = 6;
 
 async fn handle(
@@ -71,6 +71,9 @@ async fn commit(
     request: TxnOffsetCommitRequest,
     offsets: Vec<(String, i32, OffsetCommitValue)>,
 ) -> Result<(), ErrorCode> {
+    if request.group_id.is_empty() {
+        return Err(ErrorCode::INVALID_GROUP_ID);
+    }
     if request.producer_id < 0 {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
@@ -118,7 +121,7 @@ fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
         }
         ErrorCode::TRANSACTION_ABORTABLE if version < ABORTABLE_VERSION => ErrorCode::INVALID_TXN_STATE,
         ErrorCode::GROUP_ID_NOT_FOUND if version < TOPIC_ID_VERSION => ErrorCode::ILLEGAL_GENERATION,
-        ErrorCode::STALE_MEMBER_EPOCH => ErrorCode::ILLEGAL_GENERATION,
+        ErrorCode::STALE_MEMBER_EPOCH if version < TOPIC_ID_VERSION => ErrorCode::ILLEGAL_GENERATION,
         _ => error,
     }
 }

@@ -122,6 +122,17 @@ pub(super) fn leave(
         Some(group) => leaving.iter().map(|leaving| group.handle_leave(leaving, now)).collect(),
         None => leaving.iter().map(|_| Err(ErrorCode::UNKNOWN_MEMBER_ID)).collect(),
     };
+    // A group whose only member leaves before it has joined is not in the log yet. It remains as an empty group.
+    if !context.state.groups.contains_key(group_id)
+        && context
+            .transient
+            .classic
+            .get(group_id)
+            .is_some_and(|group| group.is_unused() && group.generation() == 0)
+        && let Some(record) = GroupState::default().placeholder(group_id)
+    {
+        context.write(record);
+    }
     complete_operation(context, group_id);
     responses
 }
@@ -135,7 +146,6 @@ pub(super) fn check_commit(
     committer: &MemberInGeneration,
 ) -> Result<(), ErrorCode> {
     match context.transient.classic.get_mut(&committer.group_id) {
-        _ if committer.group_id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
         Some(group) => group.check_commit(committer, context.now),
         // A consumer that assigns partitions to itself can commit before the group exists.
         None if committer.generation < 0 => Ok(()),

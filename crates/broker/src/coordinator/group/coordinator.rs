@@ -13,7 +13,7 @@ use super::description::{GroupDescription, GroupListing};
 use super::offsets::{self, FetchedOffsets, TopicPartitions};
 use super::{listing, membership};
 use crate::coordinator::runtime::{
-    CoordinatorRuntime, OperationKey, PendingResponse, RuntimeDeps, TransactionalWrite, TxnMarker,
+    CoordinatorRuntime, OperationKey, PendingResponse, Responder, RuntimeDeps, TransactionalWrite, TxnMarker,
 };
 use crate::tasks::random_uuid;
 
@@ -35,24 +35,37 @@ impl GroupCoordinator {
         &self.runtime
     }
 
+    /// Queues an operation, unless its group id is empty. Old consumers commit with that id by default, so Kafka lets them commit and
+    /// fetch offsets, and lets tools describe and delete that group. It can have no members.
+    async fn submit_to_named_group<T: Send + 'static>(
+        &self,
+        key: OperationKey,
+        operation: impl FnOnce(&mut GroupContext<'_>, Responder<T>) + Send + 'static,
+    ) -> PendingResponse<T> {
+        if matches!(&key, OperationKey::Exclusive(id) | OperationKey::Shared(id) if id.is_empty()) {
+            return PendingResponse::failed(ErrorCode::INVALID_GROUP_ID);
+        }
+        self.runtime.submit_by_key(key, operation).await
+    }
+
     /// Joins a group. The response comes when the generation begins, at the latest after the longest rebalance timeout
     /// of the members.
     pub(crate) async fn join(&self, join: JoinGroup) -> PendingResponse<JoinResult> {
         let prefix = join.instance_id.as_ref().unwrap_or(&join.client_id);
         let new_id = format!("{prefix}-{}", random_uuid());
         let key = OperationKey::Exclusive(join.group_id.clone());
-        self.runtime.submit_by_key(key, |context, to| membership::join(context, to, join, new_id)).await
+        self.submit_to_named_group(key, |context, to| membership::join(context, to, join, new_id)).await
     }
 
     /// Fetches a member's assignment. The response comes when the leader has sent the assignments.
     pub(crate) async fn sync(&self, sync: SyncGroup) -> PendingResponse<SyncResult> {
         let key = OperationKey::Exclusive(sync.group_id.clone());
-        self.runtime.submit_by_key(key, move |context, to| membership::sync(context, to, &sync)).await
+        self.submit_to_named_group(key, move |context, to| membership::sync(context, to, &sync)).await
     }
 
     pub(crate) async fn heartbeat(&self, member: MemberInGeneration) -> PendingResponse<()> {
         let key = OperationKey::Shared(member.group_id.clone());
-        self.runtime.submit_by_key(key, move |context, to| membership::heartbeat(context, to, &member)).await
+        self.submit_to_named_group(key, move |context, to| membership::heartbeat(context, to, &member)).await
     }
 
     /// Removes members from a group. The response has one result for each member.
@@ -62,9 +75,10 @@ impl GroupCoordinator {
         members: Vec<LeavingMember>,
     ) -> PendingResponse<Vec<Result<(), ErrorCode>>> {
         let key = OperationKey::Exclusive(group_id.clone());
-        self.runtime
-            .submit_by_key(key, move |context, to| membership::leave(context, to, &group_id, &members))
-            .await
+        self.submit_to_named_group(key, move |context, to| {
+            membership::leave(context, to, &group_id, &members);
+        })
+        .await
     }
 
     pub(crate) async fn consumer_heartbeat(
@@ -79,8 +93,7 @@ impl GroupCoordinator {
 
     pub(crate) async fn describe_consumer_group(&self, group_id: String) -> PendingResponse<DescribedGroup> {
         let key = OperationKey::Shared(group_id.clone());
-        self.runtime
-            .submit_by_key(key, |context, to| consumer_membership::describe(context, to, group_id))
+        self.submit_to_named_group(key, |context, to| consumer_membership::describe(context, to, group_id))
             .await
     }
 
@@ -146,9 +159,10 @@ impl GroupCoordinator {
         topics: TopicPartitions,
     ) -> PendingResponse<BTreeMap<String, ErrorCode>> {
         let key = OperationKey::Exclusive(group_id.clone());
-        self.runtime
-            .submit_by_key(key, move |context, to| offsets::delete_offsets(context, to, &group_id, topics))
-            .await
+        self.submit_to_named_group(key, move |context, to| {
+            offsets::delete_offsets(context, to, &group_id, topics);
+        })
+        .await
     }
 
     /// Deletes a group that has no members, with its offsets.

@@ -108,6 +108,8 @@ fn lost_offsets(
     }
     if cleanup == Cleanup::Expiry && !stays && !is_live {
         records.extend(group.tombstones(group_id));
+    } else if !stays {
+        records.extend(group.placeholder(group_id));
     }
     records
 }

@@ -54,7 +54,7 @@ pub(super) fn commit(
     let checked = match context.state.consumer(group) {
         None if context.state.share(group).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         // Producers from before KIP-447 send only the group id.
-        _ if transaction.is_some() && has_no_member && !group.is_empty() => Ok(()),
+        _ if transaction.is_some() && has_no_member => Ok(()),
         Some(group) => {
             let partitions = offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
             consumer_membership::check_commit(group, committer, partitions)
@@ -176,6 +176,9 @@ pub(super) fn delete_offsets(
         }
         responses.insert(topic, ErrorCode::NONE);
     }
+    if let Some(record) = group.and_then(|group| group.placeholder(group_id)) {
+        context.write(record);
+    }
     context.allow_several_batches();
     context.respond(to, Ok(responses));
 }
@@ -187,7 +190,9 @@ pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, gr
         return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP));
     }
     let Some(group) = known else {
-        return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
+        // A group whose first member has only asked for its id is not in the log yet.
+        let removed = context.transient.classic.remove(group_id);
+        return context.respond(to, removed.map(drop).ok_or(ErrorCode::GROUP_ID_NOT_FOUND));
     };
     let mut deleted = context.state.pending.partitions(group_id);
     for (topic, partitions) in &group.offsets {

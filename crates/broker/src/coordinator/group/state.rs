@@ -47,6 +47,14 @@ impl GroupState {
         self.consumer.as_ref().is_some_and(|group| !group.members.is_empty())
     }
 
+    /// Returns the record of an empty group, if this group consists only of offsets. With it, the group outlasts the deletion of its
+    /// last offset until the next expiry, as in Kafka.
+    pub(super) fn placeholder(&self, group_id: &str) -> Option<GroupRecord> {
+        let has_only_offsets = self.classic.is_none() && self.consumer.is_none() && self.share.is_none();
+        let empty = GroupMetadataValue { protocol: None, leader: None, ..Default::default() };
+        has_only_offsets.then(|| GroupRecord::classic(group_id, Some(empty)))
+    }
+
     /// Returns the records that delete the group, but not its offsets.
     pub(super) fn tombstones(&self, group_id: &str) -> impl Iterator<Item = GroupRecord> {
         let consumer = self.consumer.iter().flat_map(|group| group.tombstones());

@@ -5,7 +5,7 @@ mod share_groups;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use milena_broker::EmbeddedCluster;
+use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use milena_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -345,11 +345,13 @@ async fn coordinator_38_recreated_topic_has_no_offsets() {
     }
 }
 
-/// The group has only offsets, so it is deleted with them. That is still so after the log is loaded again.
+/// The group has only offsets, so the next expiry deletes it. That is still so after the log is loaded again.
 #[tokio::test]
 async fn deleted_topic_deletes_its_offsets() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = start(dir.path()).await;
+    let mut config = BrokerConfig::new(dir.path());
+    config.set("offsets.retention.check.interval.ms", "20").unwrap();
+    let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     client.coordinator("g").await;
@@ -560,5 +562,8 @@ async fn coordinator_37_offsets_are_deleted_by_request() {
     let codes: Vec<_> = response.topics[0].partitions.iter().map(|p| p.error_code).collect();
     assert_eq!(codes, [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
     assert_eq!(committed(&mut client, 0).await.0, -1);
+    assert_eq!(client.call(0, &request).await.error_code, ErrorCode::NONE, "the group outlasts its offsets");
+    client.coordinator("other").await;
+    let request = OffsetDeleteRequest { group_id: "other".to_owned(), ..request };
     assert_eq!(client.call(0, &request).await.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
 }

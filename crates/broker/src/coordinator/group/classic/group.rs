@@ -551,15 +551,14 @@ impl ClassicGroup {
         if !(1..=MAX_PROTOCOL_TYPE_BYTES).contains(&join.protocol_type.len()) || join.protocols.is_empty() {
             return inconsistent;
         }
-        let others =
-            || self.members.iter().filter(|(id, _)| **id != join.member_id).map(|(_, member)| member);
-        if others().next().is_none() {
+        // As in Kafka, a member that joins again must also share a protocol with its own last request.
+        if self.members.is_empty() {
             return Ok(());
         }
         if self.protocol_type.as_ref() != Some(&join.protocol_type) {
             return inconsistent;
         }
-        let all_know = |name: &str| others().all(|member| member.knows(name));
+        let all_know = |name: &str| self.members.values().all(|member| member.knows(name));
         if join.protocols.iter().any(|(name, _)| all_know(name)) { Ok(()) } else { inconsistent }
     }
 

@@ -68,14 +68,13 @@ pub(crate) fn join(
     }))
 }
 
-/// Whether the member shares a protocol with all other classic members. They need one after a downgrade.
+/// Whether the member shares a protocol with all classic members. They need one after a downgrade.
 fn has_common_protocol(group: &ConsumerGroup, join: &JoinGroup) -> bool {
     let is_common = |name: &str| {
-        group.members.iter().all(|(id, member)| {
-            *id == join.member_id
-                || member.classic_member_metadata.is_none()
-                || find_protocol(member, name).is_some()
-        })
+        group
+            .members
+            .values()
+            .all(|member| member.classic_member_metadata.is_none() || find_protocol(member, name).is_some())
     };
     join.protocol_type == CONSUMER_PROTOCOL_TYPE && join.protocols.iter().any(|(name, _)| is_common(name))
 }

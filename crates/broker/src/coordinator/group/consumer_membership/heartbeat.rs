@@ -61,7 +61,10 @@ fn handle(
         reconciled
     };
     draft.write(context);
-    let interval = context.config.consumer_times(&request.group_id).heartbeat_interval;
+    let interval = match request.member_epoch {
+        ..JOIN_EPOCH => Duration::ZERO,
+        _ => context.config.consumer_times(&request.group_id).heartbeat_interval,
+    };
     Ok(ConsumerGroupHeartbeatResponse {
         member_id: Some(request.member_id.clone()),
         member_epoch,

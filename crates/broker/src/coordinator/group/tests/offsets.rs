@@ -27,12 +27,13 @@ fn coordinator_31_members_and_standalone_consumers_can_commit() {
     assert_eq!(groups.commit_as("m2", 3), Err(ErrorCode::REBALANCE_IN_PROGRESS));
 
     assert_eq!(commit_alone(&mut groups, "other", "t", 1), Ok(()));
-    assert_eq!(commit_alone(&mut groups, "", "t", 1), Err(ErrorCode::INVALID_GROUP_ID));
+    assert_eq!(commit_alone(&mut groups, "", "t", 1), Ok(()));
     let unknown = MemberInGeneration { group_id: "new".to_owned(), ..member("m1", 2) };
     let offset = offset(1, 7, 0);
     assert_eq!(response_of(groups.commit(unknown, "t", offset)), Err(ErrorCode::GROUP_ID_NOT_FOUND));
     let listed = groups.list();
-    assert_eq!(listed, [("g".to_owned(), "CompletingRebalance"), ("other".to_owned(), "Empty")]);
+    let expected = [("", "Empty"), ("g", "CompletingRebalance"), ("other", "Empty")];
+    assert_eq!(listed, expected.map(|(id, state)| (id.to_owned(), state)));
 }
 
 #[test]
@@ -169,8 +170,11 @@ fn groups_are_cleaned_up_in_steps() {
     let writes = groups.shard.log.len();
     groups.shard.cluster.topics.remove("t");
     groups.shard.delete_topics();
-    assert_eq!(groups.list(), []);
+    assert!(groups.shard.state().groups.values().all(|group| group.offsets.is_empty()));
     assert_eq!(groups.shard.log.len() - writes, 3);
+    assert_eq!(groups.list().len(), 2_500, "the empty groups stay until the next expiry");
+    groups.shard.advance(CHECK_INTERVAL);
+    assert_eq!(groups.list(), []);
 }
 
 #[test]
@@ -255,7 +259,7 @@ fn coordinator_38_recreated_topic_starts_without_offsets() {
     assert_eq!(groups.shard.state().groups["other"].offsets.len(), 1);
     groups.shard.refuses_with = None;
     groups.shard.advance(Duration::from_secs(5));
-    assert!(!groups.shard.state().groups.contains_key("other"));
+    assert!(groups.shard.state().groups["other"].offsets.is_empty());
     assert_eq!(groups.state(), "Stable");
 }
 
