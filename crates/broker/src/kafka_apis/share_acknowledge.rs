@@ -2,7 +2,6 @@
 //!
 //! All fields are supported.
 
-use milena_protocol::ErrorCode;
 use milena_protocol::messages::share_acknowledge_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionData, ShareAcknowledgeTopicResponse,
 };
@@ -13,7 +12,6 @@ use super::share_requests::{ShareSessionRequest, acknowledgements};
 use super::{ApiRow, RequestContext, row};
 use crate::authorizer::Rights;
 use crate::network::{CloseReason, Reply};
-use crate::node::share_partition::OPENING_EPOCH;
 
 pub(super) const API: ApiRow = row!(ShareAcknowledgeRequest, 1..=2, replies, [rights], error_code);
 
@@ -22,11 +20,8 @@ async fn handle(
     request: ShareAcknowledgeRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let begun = match request.share_session_epoch {
-        OPENING_EPOCH => Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH),
-        epoch => ShareSessionRequest::begin(&context, rights, request.group_id.zip(request.member_id), epoch),
-    };
-    match begun {
+    let sender = request.group_id.zip(request.member_id);
+    match ShareSessionRequest::begin(&context, rights, sender, request.share_session_epoch) {
         Ok(mut begun) => {
             begun.acknowledge(&context, acknowledgements!(request), request.is_renew_ack);
             Ok(Reply::Later(Box::pin(async move { context.reply(respond(&context, begun).await).map(Some) })))

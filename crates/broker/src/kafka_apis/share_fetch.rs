@@ -68,6 +68,10 @@ fn begin(
     if (epoch == OPENING_EPOCH && acknowledged.peek().is_some()) || (request.is_renew_ack && has_limits) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+    // Kafka has no better code for an unknown mode.
+    if !(0..=RECORD_LIMIT).contains(&request.share_acquire_mode) {
+        return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
+    }
     let mut begun = ShareSessionRequest::begin(
         context,
         rights,

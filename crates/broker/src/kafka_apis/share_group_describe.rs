@@ -7,6 +7,7 @@ use milena_protocol::messages::share_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use milena_security::acl::AclOperation;
 
+use super::share_requests::check_group;
 use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::share_members;
@@ -29,8 +30,8 @@ async fn handle(
 }
 
 async fn describe(context: &RequestContext, id: &str, rights: &Rights) -> Result<DescribedGroup, ErrorCode> {
-    context.broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(id))?;
+    check_group(context, id)?;
     let response = context
         .broker
         .groups

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena_protocol::{ErrorCode, Uuid};
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
 use milena_security::acl::AclOperation;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -16,6 +16,9 @@ use crate::node::share_partition::{
     AcknowledgedRanges, FINAL_EPOCH, OPENING_EPOCH, PendingSave, ShareSession,
 };
 use crate::replica_manager::Partition;
+
+/// The length of a UUID with its hyphens.
+const MAX_MEMBER_ID_BYTES: usize = 36;
 
 pub(super) fn check_group(context: &RequestContext, group_id: &str) -> Result<(), ErrorCode> {
     context.broker.shares.check_enabled()?;
@@ -75,10 +78,13 @@ impl ShareSessionRequest {
     ) -> Result<Self, ErrorCode> {
         let shares = &context.broker.shares;
         shares.check_enabled()?;
-        let key = group_and_member.filter(|(group, member)| !group.is_empty() && !member.is_empty());
+        let key = group_and_member.filter(|(_, member)| (1..=MAX_MEMBER_ID_BYTES).contains(&member.len()));
         let key = key.ok_or(ErrorCode::INVALID_REQUEST)?;
         rights.authorize(AclOperation::Read, Resource::Group(&key.0))?;
         let session = match epoch {
+            OPENING_EPOCH if context.api == ApiKey::ShareAcknowledge => {
+                Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH)
+            }
             OPENING_EPOCH => {
                 let permit = Arc::clone(&context.session.share_sessions).try_acquire_owned();
                 let permit = permit.or(Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED))?;

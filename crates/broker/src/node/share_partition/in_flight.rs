@@ -236,8 +236,11 @@ impl InFlightRecords {
     ) -> Result<(), ErrorCode> {
         self.expire_locks(now, settings);
         let mut changes = Vec::new();
-        for (offsets, kind) in &ranges.0 {
-            for (offsets, (state, count)) in self.records.split(offsets.clone()) {
+        // As in Kafka, records that the whole group has passed are ignored, so a late or repeated acknowledgement of them succeeds.
+        for (offsets, kind) in ranges.0.iter().filter(|(offsets, _)| offsets.end > self.start_offset) {
+            for (offsets, (state, count)) in
+                self.records.split(offsets.start.max(self.start_offset)..offsets.end)
+            {
                 let next = match *kind {
                     _ if !state.is_locked_by(owner) => return Err(ErrorCode::INVALID_RECORD_STATE),
                     GAP => RecordState::Archived,

@@ -141,7 +141,7 @@ fn share_25_acknowledgements_apply_together_or_not_at_all() {
         assert_eq!(queue.acknowledge(A, offsets, types), Err(ErrorCode::INVALID_REQUEST));
     }
     assert_eq!(queue.acknowledge(A, 0..2, &[ACCEPT]), Ok(()));
-    assert_eq!(queue.acknowledge(A, 0..2, &[RELEASE]), INVALID_STATE);
+    assert_eq!(queue.acknowledge(A, 0..2, &[RELEASE]), Ok(()), "the group has passed these records");
     queue.now += queue.settings.lock_duration;
     assert_eq!(queue.acknowledge(B, 2..4, &[ACCEPT]), INVALID_STATE);
 }

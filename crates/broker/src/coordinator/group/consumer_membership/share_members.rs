@@ -46,6 +46,7 @@ fn validate(request: &ShareGroupHeartbeatRequest) -> Result<(), GroupRefusal> {
     let message = match request.member_epoch {
         _ if request.member_id.trim().is_empty() => "MemberId is empty.",
         _ if request.group_id.trim().is_empty() => "GroupId is empty.",
+        _ if request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) => "RackId is empty.",
         epoch if epoch < LEAVE_EPOCH => "MemberEpoch is below -1.",
         JOIN_EPOCH if !has_topics => "A request to join needs SubscribedTopicNames.",
         _ => return Ok(()),
@@ -59,6 +60,9 @@ fn handle(
 ) -> Result<ShareHeartbeatResult, GroupRefusal> {
     let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
     validate(request)?;
+    if request.member_epoch != JOIN_EPOCH && context.state.share(&request.group_id).is_none() {
+        return Err(group_not_found(context, &request.group_id, "share"));
+    }
     let mut draft = find_or_create(context, &request.group_id)?;
     let member_id = Some(id.clone());
     if request.member_epoch == LEAVE_EPOCH {
