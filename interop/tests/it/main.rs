@@ -1,6 +1,7 @@
 //! Milena with a real Apache Kafka, with Kafka's programs, and with the clients of other projects.
 
 mod cluster;
+mod conversations;
 mod embedded;
 mod fuzz_targets;
 mod harness;
