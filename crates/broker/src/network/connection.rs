@@ -354,8 +354,14 @@ impl<'a> Connection<'a> {
     /// Reads available data. Returns false at the end of the stream.
     async fn read_more(&self, read: ReadHalf<'_>, buffer: &mut BytesMut) -> Result<bool, ConnectionEnd> {
         let max_idle = self.shared.config.connections_max_idle;
+        let mut remaining = max_idle;
         loop {
-            match timeout(max_idle, read.read_buf(buffer)).await {
+            let received = timeout(remaining, read.read_buf(buffer)).await;
+            if received.is_err() {
+                // A client that waits for a response is not idle, and its time starts again with that response.
+                remaining = max_idle.saturating_sub(self.slot.idle_time().unwrap_or_default());
+            }
+            match received {
                 Ok(Ok(0)) if buffer.is_empty() => return Ok(false),
                 Ok(Ok(0)) => {
                     return Err(CloseReason(
@@ -369,8 +375,7 @@ impl<'a> Connection<'a> {
                     return Ok(false);
                 }
                 Ok(Err(error)) => return Err(error.into()),
-                // A client that waits for a response is not idle.
-                Err(_) if self.slot.has_unanswered_requests() => {}
+                Err(_) if !remaining.is_zero() => {}
                 Err(_) if buffer.is_empty() => {
                     tracing::debug!(peer = %self.session.address, ?max_idle, "closing an idle connection");
                     return Ok(false);

@@ -234,8 +234,9 @@ impl ConnectionSlot {
         self.activity.unanswered.fetch_sub(count, Ordering::AcqRel);
     }
 
-    pub(super) fn has_unanswered_requests(&self) -> bool {
-        self.activity.unanswered.load(Ordering::Acquire) > 0
+    /// Returns the time since the last request or response. `None` while there is an unanswered request.
+    pub(super) fn idle_time(&self) -> Option<Duration> {
+        self.activity.idle()
     }
 }
 

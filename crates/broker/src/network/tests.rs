@@ -152,11 +152,13 @@ async fn only_an_idle_connection_is_closed() {
 
     let mut waiting = server.connect_in_memory();
     waiting.write_all(&request(2)).await.unwrap();
-    let early = timeout(Duration::from_secs(3_000), next_response(&mut waiting)).await;
+    let early = timeout(Duration::from_secs(2_999), next_response(&mut waiting)).await;
     assert!(early.is_err(), "the connection is still open without a response");
     server.release.notify_one();
     assert_eq!(next_response(&mut waiting).await, Some(2));
+    let answered = Instant::now();
     assert!(is_closed(&mut waiting).await, "the connection is idle now");
+    assert!(answered.elapsed() >= Duration::from_secs(599), "its time counts from the response");
 }
 
 #[tokio::test(start_paused = true)]
