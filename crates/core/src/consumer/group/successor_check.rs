@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use milena_protocol::ErrorCode;
 use milena_protocol::messages::DescribeGroupsRequest;
 use milena_protocol::messages::describe_groups_response::DescribedGroup;
 
@@ -60,7 +61,10 @@ impl SuccessorCheck {
     ) -> bool {
         let response = turn.client.decode::<DescribeGroupsRequest>(&completion, turn.now);
         let group = response.ok().and_then(|mut response| response.groups.pop());
-        if let Some(code) = group.as_ref().map(|group| group.error_code).filter(|code| code.is_retriable()) {
+        // An error says nothing about the owners. Only a missing right would be the same in each attempt.
+        if let Some(code) = group.as_ref().map(|group| group.error_code)
+            && ![ErrorCode::NONE, ErrorCode::GROUP_AUTHORIZATION_FAILED].contains(&code)
+        {
             turn.client.retry(completion, code, turn.now);
             return false;
         }

@@ -376,6 +376,7 @@ fn consumer_97_successor_completes_a_cooperative_rebalance() {
     assert_eq!(world.group().generation, 2, "the new member waits for the owner");
     world.kill(0);
     world.refuse(ApiKey::DescribeGroups, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 1);
+    world.refuse(ApiKey::DescribeGroups, ErrorCode::UNKNOWN_SERVER_ERROR, 1);
     world.add(&settings("a"));
     world.run(secs(100));
     assert_eq!((world.sizes(), world.group().generation), (vec![1, 1], 3));
