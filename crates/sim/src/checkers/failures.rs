@@ -163,13 +163,16 @@ impl FailedRecord<'_> {
     }
 
     /// Whether the topic was created more than once, and at least once without the record's partition. A broker that lags behind can
-    /// still report that one.
+    /// still report that one. The archive does not know a topic that was deleted again before any broker had its log.
     fn has_lost_its_partition(&self) -> bool {
-        let History { archive, cluster, .. } = self.history;
+        let History { archive, cluster, deleted, .. } = self.history;
         let Some(partition) = self.failure.partition else { return false };
+        let never_stored =
+            deleted.keys().copied().filter(|id| archive.topics.iter().all(|(_, known)| known != id));
         let still_lacks_it = |id| !archive.logs.contains_key(&(id, partition));
         archive.topic_ids(TOPIC).count() > 1
-            && (cluster.added_partitions.contains(&partition) || archive.topic_ids(TOPIC).any(still_lacks_it))
+            && (cluster.added_partitions.contains(&partition)
+                || archive.topic_ids(TOPIC).chain(never_stored).any(still_lacks_it))
     }
 
     /// The kind of the violation, if the cluster has worked for long enough to take the record.
