@@ -54,6 +54,7 @@ impl Observer {
             if history.cluster.damaged_brokers.contains(&broker) { 0 } else { view.high_watermark };
         let is_after_damage = history.cluster.damaged_brokers.contains(&broker)
             && known.is_none_or(|known| known.complete_below.is_none());
+        let has_new_start = known.is_none_or(|known| known.view.log_start_offset != view.log_start_offset);
         let complete_below = known.and_then(|known| known.complete_below).unwrap_or(0).max(committed);
         let replica = Replica {
             view: view.clone(),
@@ -80,7 +81,10 @@ impl Observer {
                 < archived.end_offset;
             archived.may_miss_tombstones |= has_lagged && !keeps_tombstones;
         }
-        change.note_removal(archived, is_after_damage);
+        // A removal is judged by the size of the log at its time, and not by what a later crash has left of it.
+        if has_new_start {
+            change.note_removal(archived, is_after_damage);
+        }
         if view.leads {
             change.note_commits(before.filter(|before| before.leads), replicas, archived);
         }
