@@ -75,7 +75,7 @@ impl Transcript {
                     api: parse_api(api)?,
                     version: version.parse()?,
                     request: serde_json::from_str(request)?,
-                })
+                });
             }
             (["<", ..], Some(last)) => last.responses.push(serde_json::from_str(&line[1..])?),
             _ => bail!("expected a conversation, a request or a response"),
