@@ -86,10 +86,6 @@ impl TransactionPlan {
         let mut plan = Self::draw_writers(swarm, swarm.pick("writers", &[0, 1, 1, 2]));
         let reset = swarm.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
         let are_static = swarm.has("static-processors", 25);
-        // A processor sends nothing until its group has rebalanced. If its id always expired in that time, it could never commit.
-        if plan.broker.number("transactional.id.expiration.ms").is_some_and(|ms| ms < 5_000) {
-            plan.broker.set("transactional.id.expiration.ms", 5_000);
-        }
         plan.has_quiet_night = swarm.has("quiet-night", 4);
         if plan.has_quiet_night {
             plan.broker.set("offsets.retention.minutes", 1);
@@ -99,6 +95,12 @@ impl TransactionPlan {
             let name = format!("processor-{index}");
             let mut consumer = plan.coordinator.member_settings(swarm, &name);
             limit_fetch_wait(&mut consumer);
+            // A processor sends nothing until its group has rebalanced and a fetch has returned. If its id always expired in that time,
+            // it could never commit, with any client.
+            let idle_ms = 5_000 + consumer.number("fetch.max.wait.ms").unwrap_or(500);
+            if plan.broker.number("transactional.id.expiration.ms").is_some_and(|ms| ms < idle_ms) {
+                plan.broker.set("transactional.id.expiration.ms", idle_ms);
+            }
             consumer.set("group.id", PROCESSOR_GROUP);
             consumer.set("isolation.level", "read_committed");
             consumer.set("enable.auto.commit", false);
