@@ -14,7 +14,7 @@ use crate::chance::Chance;
 use crate::faults::blocked;
 use crate::network::MachineId;
 use crate::note;
-use crate::plan::{ConsumerPlan, Habit, ms, secs};
+use crate::plan::{ConsumerPlan, Habit, SIDE_TOPIC, ms, secs};
 use crate::process::Process;
 use crate::sim::{Phase, Sim};
 
@@ -82,6 +82,14 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
         running.process.crash();
         if program.troubles.lock().needs_offset_reset {
             plan.settings.set("auto.offset.reset", "earliest");
+        }
+        // With this timeout, a processor ends while one of its topics is missing. The side topic does not return after the faults, so
+        // the program could never run again.
+        let is_side_topic_gone = sim.plan.consumers.side_topic.is_some()
+            && sim.now() >= until
+            && !sim.registry.cluster_state().topics.contains_key(SIDE_TOPIC);
+        if is_side_topic_gone {
+            plan.settings.remove("milena.missing.topic.timeout.ms");
         }
         program.with_state(|state| (state.topics.clear(), state.owned.clear(), state.served.clear()));
     }
