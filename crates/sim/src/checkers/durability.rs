@@ -63,14 +63,12 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
     let deleting = cluster.configs_of(&log.topic).filter(|config| config.cleanup_policy.delete);
     let retention_ms = deleting.clone().map(|config| config.retention_ms).filter(|ms| *ms >= 0).min();
     let retention_bytes = deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
-    let lost = || log.losses.iter().flat_map(|loss| &loss.batches).map(RecordBatch::header);
+    let lost = || log.losses.iter().flat_map(|loss| &loss.batches);
+    let offsets = |batch: &RecordBatch| batch.header().base_offset..batch.header().next_offset();
     let mut from = 0;
     for Removal { at, broker, start_offset, remaining_bytes, is_damage } in log.removals.iter().copied() {
         let range = std::mem::replace(&mut from, start_offset).max(log.deletable_below)..start_offset;
-        // The archive may have other records at these offsets than the replica had.
-        let is_used_twice =
-            |offset| lost().any(|batch| (batch.base_offset..batch.next_offset()).contains(&offset));
-        if !is_damage && start_offset > lost().fold(log.end_offset, |end, batch| end.max(batch.next_offset()))
+        if !is_damage && start_offset > lost().fold(log.end_offset, |end, batch| end.max(offsets(batch).end))
         {
             return Some((
                 "removed too early",
@@ -78,22 +76,30 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
             ));
         }
         let (now_ms, mut newer_bytes) = (client_clock_ms(at + cluster.clock_skew_max), remaining_bytes);
-        for batch in log.batches.iter().rev().filter(|batch| range.contains(&batch.header().base_offset)) {
+        let age_ms = |batch: &RecordBatch| {
             // Compaction may have removed the newest record of the batch.
             let kept = records_of(batch).filter(|record| !log.may_be_compacted(record.offset, at));
             let newest = kept.map(|record| record.timestamp).max().filter(|_| log.compactable.is_some());
-            let (offset, age_ms) = (
-                batch.header().base_offset,
-                now_ms.saturating_sub(newest.unwrap_or(batch.header().max_timestamp)),
-            );
-            let is_due = retention_ms.is_some_and(|limit| age_ms > limit)
-                || retention_bytes.is_some_and(|limit| newer_bytes >= limit)
-                || (offset..batch.header().next_offset()).all(|offset| log.may_be_compacted(offset, at));
-            let excuse = (is_damage || is_used_twice(offset)).then_some(Excuse::LostRecords);
+            now_ms.saturating_sub(newest.unwrap_or(batch.header().max_timestamp))
+        };
+        for batch in log.batches.iter().rev().filter(|batch| range.contains(&batch.header().base_offset)) {
+            // After a loss, offsets are used twice, and this replica may have had the lost batches instead of the archived ones. So the
+            // removal is too early only if it is too early for both.
+            let offset = batch.header().base_offset;
+            let mut versions = lost().filter(|lost| offsets(lost).contains(&offset)).chain([batch]);
+            let newer_lost =
+                lost().filter(|lost| (offset + 1..start_offset).contains(&lost.header().base_offset));
+            let newer_lost_bytes: u64 = newer_lost.map(|lost| lost.bytes().len() as u64).sum();
+            let is_due = versions.any(|version| {
+                retention_ms.is_some_and(|limit| age_ms(version) > limit)
+                    || offsets(version).all(|offset| log.may_be_compacted(offset, at))
+            }) || retention_bytes.is_some_and(|limit| newer_bytes + newer_lost_bytes >= limit);
+            let excuse = is_damage.then_some(Excuse::LostRecords);
             records_of(batch).for_each(|_| verdict.judge(Check::Retention, excuse, None));
             if !is_due && excuse.is_none() {
                 let what = format!(
-                    "lacks {offset} on b{broker} at {at:?}: {age_ms} ms old, before {newer_bytes} bytes"
+                    "lacks {offset} on b{broker} at {at:?}: {} ms old, before {newer_bytes} bytes",
+                    age_ms(batch)
                 );
                 return Some(("removed too early", what));
             }
