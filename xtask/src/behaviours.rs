@@ -1,4 +1,4 @@
-//! `cargo xtask behaviours`: checks that tests exist for the behaviours in docs/dev/behaviours.md.
+//! `cargo xtask behaviours`: checks that tests exist for the behaviours in docs/dev/behaviours/.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -8,7 +8,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::source;
 
-const DOCUMENT: &str = "docs/dev/behaviours.md";
+/// Holds one Markdown file for each area.
+const FOLDER: &str = "docs/dev/behaviours/";
 
 /// Prints the behaviours and their tests.
 ///
@@ -16,9 +17,7 @@ const DOCUMENT: &str = "docs/dev/behaviours.md";
 /// If a behaviour has neither a test nor a mark, if a test has an unknown behaviour id, or if such a test has no assertion.
 pub(crate) fn run() -> Result<()> {
     let root = source::root();
-    let text =
-        std::fs::read_to_string(root.join(DOCUMENT)).with_context(|| format!("cannot read {DOCUMENT}"))?;
-    let lines = parse_document(&text)?;
+    let lines = parse_document(&read_all_areas(&root)?)?;
     let tests = tests_of(&root)?;
     let report = Report::new(&lines, &tests);
     print(&report.table);
@@ -27,6 +26,17 @@ pub(crate) fn run() -> Result<()> {
         return Ok(());
     }
     bail!("{} problems with the behaviours:\n{}", report.faults.len(), report.faults.join("\n"))
+}
+
+/// Joins the files of all areas into one document, because an id must be unique across them.
+fn read_all_areas(root: &Path) -> Result<String> {
+    let mut text = String::new();
+    for file in source::tracked_files(root)?.iter().filter(|file| file.starts_with(FOLDER)) {
+        text += &std::fs::read_to_string(root.join(file))
+            .with_context(|| format!("cannot read {}", file.display()))?;
+        text.push('\n');
+    }
+    Ok(text)
 }
 
 #[allow(clippy::print_stdout, reason = "the command prints a table")]
@@ -61,9 +71,9 @@ fn parse_document(text: &str) -> Result<Vec<Line>> {
         if let Some((id, rest)) = line.strip_prefix("- **").and_then(|rest| rest.split_once("** ")) {
             ensure!(
                 section_of(id) == Some((id, "")),
-                "{DOCUMENT}: invalid id `{id}`: use the form `metadata_03`"
+                "{FOLDER}: invalid id `{id}`: use the form `metadata_03`"
             );
-            ensure!(items.iter().all(|(known, _)| known != id), "{DOCUMENT}: duplicate id `{id}`");
+            ensure!(items.iter().all(|(known, _)| known != id), "{FOLDER}: duplicate id `{id}`");
             items.push((id.to_owned(), rest.trim().to_owned()));
             open = true;
         } else if let Some((_, item)) = items.last_mut().filter(|_| open && line.starts_with("  ")) {
@@ -73,7 +83,7 @@ fn parse_document(text: &str) -> Result<Vec<Line>> {
             open = false;
         }
     }
-    ensure!(!items.is_empty(), "{DOCUMENT} has no lines of the form `- **metadata_03** …`");
+    ensure!(!items.is_empty(), "{FOLDER} has no lines of the form `- **metadata_03** …`");
     Ok(items.into_iter().map(|(id, text)| with_mark(id, text)).collect())
 }
 
@@ -162,7 +172,7 @@ impl Report {
                 tests_by_id.entry(id).or_default().push(test);
             } else if id.rsplit_once('_').is_some_and(|(section, _)| sections.contains(section)) {
                 report.faults.push(format!(
-                    "  {} ({}) has the id {id}, which is not in {DOCUMENT}",
+                    "  {} ({}) has the id {id}, which is not in {FOLDER}",
                     test.name, test.place
                 ));
             }
@@ -269,7 +279,7 @@ mod tests {
         );
         assert_eq!(
             report.faults,
-            ["  metadata_07_x (a.rs:1) has the id metadata_07, which is not in docs/dev/behaviours.md"]
+            ["  metadata_07_x (a.rs:1) has the id metadata_07, which is not in docs/dev/behaviours/"]
         );
     }
 

@@ -19,7 +19,7 @@ enum Command {
     Api,
     /// Writes crates/protocol/src/messages/generated from Kafka's message schemas.
     Codegen(codegen::Args),
-    /// Prints the behaviours in docs/dev/behaviours.md with their tests. Fails if a behaviour has no test.
+    /// Prints the behaviours in docs/dev/behaviours/ with their tests. Fails if a behaviour has no test.
     Behaviours,
     /// Prints the lines of Rust code of each crate or of the given folders, without tests, comments and generated files.
     Lines(lines::Args),

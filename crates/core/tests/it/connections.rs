@@ -1,4 +1,4 @@
-//! Tests of connections: docs/dev/behaviours.md, connections_15 to connections_21.
+//! Tests of connections: docs/dev/behaviours/client.md, connections_15 to connections_21.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

@@ -1,4 +1,4 @@
-//! Problems that users have reported about other Kafka clients (docs/dev/behaviours.md, field reports): metadata and connections.
+//! Problems that users have reported about other Kafka clients (docs/dev/behaviours/field-reports.md): metadata and connections.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;

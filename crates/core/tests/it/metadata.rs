@@ -1,4 +1,4 @@
-//! Tests of metadata: docs/dev/behaviours.md, metadata_01 to metadata_14.
+//! Tests of metadata: docs/dev/behaviours/client.md, metadata_01 to metadata_14.
 
 use std::collections::BTreeSet;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours.md, unhealthy_35 to unhealthy_40, connections_42).
+//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours/client.md, unhealthy_35 to unhealthy_40, connections_42).
 
 use std::cell::Cell;
 use std::pin::Pin;

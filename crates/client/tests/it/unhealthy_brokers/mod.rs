@@ -1,7 +1,7 @@
 //! What a program sees if the host of a broker is dead or slow. The tests check order and results, not speed. Timeouts of an hour make sure
 //! that nothing waits for them, and rates are calculated from the time that has really passed.
 //!
-//! `dead_hosts` tests the behaviours unhealthy_35 to unhealthy_39 of docs/dev/behaviours.md. `reach` tests what follows from them:
+//! `dead_hosts` tests the behaviours unhealthy_35 to unhealthy_39 of docs/dev/behaviours/client.md. `reach` tests what follows from them:
 //!
 //! 1. Records for a dead broker's partitions wait until there is a new leader, and at most half a second longer. Records for other
 //!    partitions do not wait: `reach_1_…`, `unhealthy_35_and_37_…`, `unhealthy_36_…`.

@@ -1,4 +1,4 @@
-//! Problems that users have reported about other Kafka clients (docs/dev/behaviours.md, field reports): the producer.
+//! Problems that users have reported about other Kafka clients (docs/dev/behaviours/field-reports.md): the producer.
 
 mod metadata;
 
