@@ -119,8 +119,6 @@ pub struct ClosedLog {
     pub size: u64,
     /// Number of entries in all transaction indexes.
     pub aborted_transactions: usize,
-    /// Whether it had lost records before, and was not repaired.
-    pub is_damaged: bool,
 }
 
 impl CleanShutdown {
@@ -136,10 +134,7 @@ impl CleanShutdown {
             let mut words = line.split(' ');
             let name = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
             let (size, aborted_transactions) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-            Some((
-                name,
-                ClosedLog { size, aborted_transactions, is_damaged: words.next() == Some("damaged") },
-            ))
+            Some((name, ClosedLog { size, aborted_transactions }))
         };
         Self { broker_epoch: epoch.filter(|epoch| *epoch >= 0), logs: lines.filter_map(log).collect() }
     }
@@ -147,8 +142,7 @@ impl CleanShutdown {
     pub(crate) fn to_text(&self) -> String {
         let mut text = format!("{}{}}}\n", Self::BEFORE_EPOCH, self.broker_epoch.unwrap_or(-1));
         for (TopicPartition { topic, partition }, log) in &self.logs {
-            let damage = if log.is_damaged { " damaged" } else { "" };
-            let _ = writeln!(text, "{topic} {partition} {} {}{damage}", log.size, log.aborted_transactions);
+            let _ = writeln!(text, "{topic} {partition} {} {}", log.size, log.aborted_transactions);
         }
         text
     }

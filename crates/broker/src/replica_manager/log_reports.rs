@@ -109,16 +109,22 @@ impl ReplicaManager {
         if next.leader == NO_LEADER {
             return;
         }
-        let (damage, before) = {
-            let mut log = partition.log().log().lock();
-            (log.take_damage(), log.checkpointed_offsets())
+        let (integrity, before) = {
+            let log = partition.log().log().lock();
+            (log.integrity(), log.checkpointed_offsets())
         };
-        let Some(offset) = damage.filter(|_| !next.isr.contains(&self.node_id)) else { return };
-        // The log reports a failure of the disk itself, and its directory goes offline.
-        if partition.truncate_to(partition.leader_epoch(), offset, self.clock.now_ms()).is_ok()
-            && let Err(error) = self.logs.checkpoint_truncation(partition.log(), before)
-        {
-            tracing::error!(partition = %partition.name(), %error, "cannot write the checkpoints after a truncation");
+        let LogIntegrity::Damaged { from_offset } = integrity else { return };
+        if !next.isr.contains(&self.node_id) {
+            if partition.truncate_to(partition.leader_epoch(), from_offset, self.clock.now_ms()).is_err() {
+                // The log reports a failure of the disk itself, and its directory goes offline.
+                return;
+            }
+            if let Err(error) = self.logs.checkpoint_truncation(partition.log(), before) {
+                tracing::error!(partition = %partition.name(), %error, "cannot write the checkpoints after a truncation");
+            }
+        }
+        if let Err(error) = partition.log().log().lock().clear_damage() {
+            tracing::error!(partition = %partition.name(), %error, "cannot remove the marker of a damaged log");
         }
     }
 

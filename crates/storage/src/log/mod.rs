@@ -19,12 +19,12 @@ use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, write_partition_metadata};
 use crate::config::{FsyncPolicy, LogConfig};
-use crate::error::{Result, StorageError};
+use crate::error::{IoContext, Result, StorageError};
 use crate::fs::SharedFileSystem;
 use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::producer_state::{CompletedTxn, ProducerStateManager};
-use crate::segment::{LogSegment, RollParams};
+use crate::segment::{LogSegment, RollParams, segment_file};
 
 pub use self::append::LogAppendInfo;
 pub use self::cleaner::{Cleanable, CompactionPass, SegmentsToRead};
@@ -36,6 +36,9 @@ pub use self::validate::{AppendOrigin, TransactionCheck, ValidatedRecords, Verif
 
 /// Default of `producer.id.expiration.ms`: one day.
 pub const PRODUCER_ID_EXPIRATION_MS: i64 = 86_400_000;
+
+/// Suffix of an empty file which says that records are missing from the offset in its name.
+const DAMAGED_SUFFIX: &str = "damaged";
 
 /// Options for opening a log.
 #[derive(Debug, Clone)]
@@ -198,7 +201,6 @@ impl ClosedLog {
         Self {
             size: segments.iter().map(|segment| segment.size()).sum(),
             aborted_transactions: segments.iter().map(|segment| segment.txn_index.entries().len()).sum(),
-            is_damaged: false,
         }
     }
 }
@@ -265,16 +267,23 @@ impl Log {
         self.integrity
     }
 
-    /// Returns the offset from which the log is damaged, once. The caller repairs the log, or accepts it as it is.
-    pub fn take_damage(&mut self) -> Option<i64> {
-        let LogIntegrity::Damaged { from_offset } = self.integrity else { return None };
-        self.integrity = LogIntegrity::Unverified;
-        Some(from_offset)
+    /// Forgets that the log was damaged, after the caller has truncated it for a repair, or has accepted it as it is. Until then, the
+    /// log is [damaged](LogIntegrity::Damaged) each time that it is opened.
+    ///
+    /// # Errors
+    /// Storage errors. The log may then count as damaged again after a restart.
+    pub fn clear_damage(&mut self) -> Result<()> {
+        if let LogIntegrity::Damaged { from_offset } = self.integrity {
+            self.integrity = LogIntegrity::Unverified;
+            let marker = segment_file(&self.dir, from_offset, DAMAGED_SUFFIX);
+            self.fs.remove_file(&marker).at(&marker)?;
+            self.fs.sync_dir(&self.dir).at(&self.dir)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn to_closed(&self) -> ClosedLog {
-        let is_damaged = matches!(self.integrity, LogIntegrity::Damaged { .. });
-        ClosedLog { is_damaged, ..ClosedLog::of(&self.shared.segments()) }
+        ClosedLog::of(&self.shared.segments())
     }
 
     /// The settings.

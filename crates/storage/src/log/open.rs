@@ -12,7 +12,10 @@ use parking_lot::RwLock;
 
 use super::append::MAX_GAP_IN_SEGMENT;
 use super::maintenance::{finish_swaps, parse_start_marker};
-use super::{CompactionState, FlushState, Log, LogIntegrity, LogOptions, SharedLog, UnstableTransactions};
+use super::{
+    CompactionState, DAMAGED_SUFFIX, FlushState, Log, LogIntegrity, LogOptions, SharedLog,
+    UnstableTransactions,
+};
 use crate::TopicPartition;
 use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};
 use crate::config::FsyncPolicy;
@@ -70,6 +73,7 @@ impl Log {
         let expected_start = files.start_marker.map(|marker| marker.max(options.log_start_offset));
         let first_gap = expected_start.filter(|start| *start < first).or(opened.first_gap).or(lost_segment);
         let integrity = check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
+        let integrity = remember_damage(&*fs, &dir, files.damage_marker, integrity)?;
         let recovery_point = if options.clean_shutdown { log_end_offset } else { options.recovery_point };
         let mut log = Self {
             shared: Arc::new(SharedLog {
@@ -110,9 +114,7 @@ impl Log {
             integrity,
             start_marker: files.start_marker,
         };
-        // A damaged log keeps its marker, so that the loss still shows after another crash.
-        let needs_marker = files.start_marker.is_some() || files.segments.len() > 1;
-        if needs_marker && !matches!(integrity, LogIntegrity::Damaged { .. }) {
+        if files.start_marker.is_some() || files.segments.len() > 1 {
             log.set_start_marker(first)?;
         }
         log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
@@ -266,10 +268,6 @@ fn check_integrity(
         tracing::warn!(%partition, end, high_watermark, "the log ends below its high watermark: committed records are lost unless another replica has them");
     }
     match (options.closed, first_gap) {
-        (Some(closed), _) if closed.is_damaged => {
-            tracing::warn!(%partition, "the log is still damaged: records are lost unless another replica has them");
-            LogIntegrity::Damaged { from_offset: 0 }
-        }
         (Some(closed), _) if closed.size == size && end >= options.recovery_point => LogIntegrity::Intact,
         (Some(closed), _) => {
             tracing::warn!(%partition, size, expected = closed.size, "the log has changed since the shutdown: records are lost unless another replica has them");
@@ -281,6 +279,34 @@ fn check_integrity(
         }
         (None, None) => LogIntegrity::Unverified,
     }
+}
+
+/// Adds the damage that an earlier start has marked to what this start has found, and marks the result on disk.
+///
+/// Recovery removes the signs of damage, such as half a batch or the index of a lost segment. What remains is a gap in the offsets, which
+/// is normal in a compacted log. Without the marker, a broker that crashes again before the repair would take its log for complete, join the
+/// ISR, and later lead without records that the other replicas still have.
+fn remember_damage(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    marked: Option<i64>,
+    found: LogIntegrity,
+) -> Result<LogIntegrity> {
+    let from_offset = match (found, marked) {
+        (LogIntegrity::Damaged { from_offset }, _) if from_offset < marked.unwrap_or(i64::MAX) => from_offset,
+        (_, Some(from_offset)) => {
+            tracing::warn!(dir = %dir.display(), "the log is still damaged: records are lost unless another replica has them");
+            return Ok(LogIntegrity::Damaged { from_offset });
+        }
+        (_, None) => return Ok(found),
+    };
+    let marker = segment_file(dir, from_offset, DAMAGED_SUFFIX);
+    match marked {
+        Some(old) => fs.rename(&segment_file(dir, old, DAMAGED_SUFFIX), &marker).at(&marker)?,
+        None => drop(fs.open(&marker, OpenMode::Create).at(&marker)?),
+    }
+    fs.sync_dir(dir).at(dir)?;
+    Ok(found)
 }
 
 /// The topic id from `partition.metadata`. If the file has none, writes `known` to it.
@@ -336,6 +362,7 @@ struct LogFiles {
     with_aborts: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
     start_marker: Option<i64>,
+    damage_marker: Option<i64>,
 }
 
 impl LogFiles {
@@ -365,6 +392,7 @@ impl LogFiles {
             with_aborts: offsets_in_names(&entries, HAS_ABORTS_SUFFIX),
             snapshots: offsets_in_names(&entries, SNAPSHOT_SUFFIX),
             start_marker: entries.iter().filter_map(|entry| parse_start_marker(&entry.name)).max(),
+            damage_marker: offsets_in_names(&entries, DAMAGED_SUFFIX).pop_first(),
         };
         for name in entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()) {
             let is_temporary = TEMPORARY_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));

@@ -57,7 +57,7 @@ fn replication_73_damage_outlasts_a_clean_shutdown() {
         let handle = manager.get(&TopicPartition::new("orders.v-1", 0)).unwrap();
         assert_eq!(handle.log().lock().integrity(), expected);
         if is_repaired {
-            handle.log().lock().take_damage();
+            handle.log().lock().clear_damage().unwrap();
         }
         manager.shutdown().unwrap();
     }

@@ -116,25 +116,38 @@ fn elections_70_log_without_its_first_segment_is_damaged() {
         // A crash before the repair does not hide the loss.
         drop(open(&fs, options(config.clone())));
         let mut log = open(&fs, options(config.clone()));
-        assert_eq!(log.take_damage(), Some(from_offset));
+        assert_eq!(log.integrity(), LogIntegrity::Damaged { from_offset });
         log.truncate_to(from_offset, NOW).unwrap();
+        log.clear_damage().unwrap();
         drop(log);
         assert_eq!(open(&fs, options(config)).integrity(), LogIntegrity::Unverified);
     }
 }
 
+/// Recovery leaves only a gap in the offsets, which compaction could have made too.
 #[test]
-fn elections_70_compacted_log_without_a_later_segment_is_damaged() {
-    let fs = disk();
-    let mut log = open(&fs, options(small_segments(200)));
-    fill(&mut log, 6);
-    log.flush(i64::MAX).unwrap();
-    let (from_offset, recovery_point) = (log.segment_base_offsets()[1], log.log_end_offset());
-    drop(log);
-    fs.remove_file(&log_file(from_offset, "log")).unwrap();
-    let mut options = options(compacted());
-    options.recovery_point = recovery_point;
-    assert_eq!(open(&fs, options).integrity(), LogIntegrity::Damaged { from_offset });
+fn elections_70_compacted_log_stays_damaged_through_crashes_until_its_repair() {
+    for is_deleted in [true, false] {
+        let fs = disk();
+        let mut log = open(&fs, options(small_segments(200)));
+        fill(&mut log, 6);
+        log.flush(i64::MAX).unwrap();
+        let (from_offset, recovery_point) = (log.segment_base_offsets()[1], log.log_end_offset());
+        drop(log);
+        let segment = log_file(from_offset, "log");
+        if is_deleted {
+            fs.remove_file(&segment).unwrap();
+        } else {
+            fs.open(&segment, OpenMode::ReadWrite).unwrap().truncate(55).unwrap();
+        }
+        let mut options = options(compacted());
+        options.recovery_point = recovery_point;
+        for _ in 0..3 {
+            assert_eq!(open(&fs, options.clone()).integrity(), LogIntegrity::Damaged { from_offset });
+        }
+        open(&fs, options.clone()).clear_damage().unwrap();
+        assert_eq!(open(&fs, options).integrity(), LogIntegrity::Unverified);
+    }
 }
 
 #[test]
