@@ -28,6 +28,13 @@ const HEDGE_AFTER: Duration = Duration::from_millis(250);
 /// While an unresponsive broker leads partitions, the updater asks for their leaders at this interval.
 const UNRESPONSIVE_LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 
+/// How long a refresh waits for a connection to another node before it returns to those whose request has failed.
+///
+/// Avoiding a failed node must stay a preference. Suppose that two of three bootstrap hosts are gone, and the third drops one request while
+/// it restarts. The attempts to connect to the other two never succeed and never stop, so without this limit the only broker that works would
+/// not be asked again (metadata_73).
+const OTHER_NODE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// A metadata request in flight.
 #[derive(Debug)]
 struct UnderWay {
@@ -48,8 +55,8 @@ pub struct MetadataUpdater {
     failed: BTreeSet<NodeId>,
     /// Since when a refresh has been due without a successful response (KIP-1102).
     due_since: Option<Instant>,
-    /// Whether a refresh is due but no connection is ready. The updater then waits for the next event or `wake_at`.
-    blocked: bool,
+    /// Since when a refresh has been due without a connection that is ready. The updater then waits for the next event or `wake_at`.
+    blocked_since: Option<Instant>,
     /// While blocked: when to select a broker again.
     wake_at: Instant,
     polled_at: Instant,
@@ -73,7 +80,7 @@ impl MetadataUpdater {
             under_way: Vec::new(),
             failed: BTreeSet::new(),
             due_since: None,
-            blocked: false,
+            blocked_since: None,
             wake_at: Instant::FAR_FUTURE,
             polled_at: Instant::ORIGIN,
             known_nodes: None,
@@ -92,7 +99,11 @@ impl MetadataUpdater {
             network.deprioritize(node, now);
         }
         self.polled_at = now;
-        self.blocked = false;
+        let blocked_since = self.blocked_since.take().unwrap_or(now);
+        let avoid_failed_until = blocked_since + OTHER_NODE_TIMEOUT;
+        if now >= avoid_failed_until {
+            self.failed.clear();
+        }
         self.wake_at = Instant::FAR_FUTURE;
         self.trigger_rebootstrap(metadata, network, now);
         self.ask_about_unresponsive_leaders(metadata, network, now);
@@ -101,7 +112,10 @@ impl MetadataUpdater {
         while now >= metadata.next_update_at() {
             self.due_since.get_or_insert(now);
             if !self.ask(metadata, network, now) {
-                self.blocked = true;
+                self.blocked_since = Some(blocked_since);
+                if !self.failed.is_empty() {
+                    self.wake_at = self.wake_at.min(avoid_failed_until);
+                }
                 break;
             }
         }
@@ -110,7 +124,7 @@ impl MetadataUpdater {
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub fn next_timeout(&self, metadata: &Metadata) -> Option<Instant> {
         let due = metadata.next_update_at();
-        let due = if self.blocked && due <= self.polled_at { self.wake_at } else { due };
+        let due = if self.blocked_since.is_some() && due <= self.polled_at { self.wake_at } else { due };
         let trigger =
             self.due_since.filter(|_| self.rebootstrap).map(|since| since + self.rebootstrap_trigger);
         // A hedge that is due but found no broker waits for the next event.

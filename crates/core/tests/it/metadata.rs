@@ -711,3 +711,27 @@ fn same_seed_gives_the_same_history() {
     assert_eq!(transcript(1), transcript(1));
     assert_ne!(transcript(1), transcript(2));
 }
+
+#[test]
+fn metadata_73_only_working_broker_is_asked_again_after_a_failure() {
+    for seed in 0..64 {
+        let is_set = |bit: u8| (seed >> bit) & 1 == 1;
+        let mut config = config(3);
+        if is_set(0) {
+            config.suspicion_floor = ms(0);
+        }
+        if is_set(1) {
+            config.reconnect_backoff = ms(0);
+        }
+        let mut peer = Peer::new(3);
+        peer.cluster.create("t", &[1]);
+        for broker in [2, 3] {
+            peer.broker(broker.into()).reach = if is_set(broker) { Reach::BlackHole } else { Reach::Refuses };
+        }
+        let mut first_reply = Some(Reply::Disconnect);
+        peer.script(ApiKey::Metadata, move |_, _| first_reply.take().unwrap_or(Reply::AsUsual));
+        let mut client = Client::seeded(peer, &config, seed);
+        client.handle.metadata().want_topic("t");
+        assert_eq!(client.wait("t", None, secs(2)).0, Ok(()), "seed {seed}");
+    }
+}
