@@ -116,8 +116,8 @@ struct Tenure {
     finished_until: Option<i64>,
     /// The highest offset that a commit could have had.
     covered_until: i64,
-    /// The highest commit, and the event before which the coordinator has accepted it.
-    accepted: Vec<(i64, EventId)>,
+    /// The offsets of its commits, with the responses.
+    commits: Vec<(i64, CommitResponse)>,
     worked_at: Duration,
     draining_since: Option<Duration>,
     revoked_at: Option<Duration>,
@@ -381,9 +381,7 @@ impl<'a> Model<'a> {
         let excuse = tenure.unfinished().find(passed).map(|_| Excuse::TopicRecreated);
         verdict.judge(Check::Processors, excuse, None);
         tenure.covered_until = tenure.covered_until.max(point.offset);
-        if let CommitResponse::Accepted(before) = response {
-            tenure.accepted.push((point.offset, before));
-        }
+        tenure.commits.push((point.offset, response));
         Ok(())
     }
 
@@ -555,11 +553,12 @@ impl<'a> Model<'a> {
         let cannot_commit = history.consumers.has_old_commits
             && (consumer.setting("group.protocol") == Some("consumer")
                 || consumer.setting("group.instance.id").is_some());
-        let is_committed =
-            |until| tenure.accepted.iter().any(|(offset, before)| *offset >= until && *before <= id);
+        let mut complete = tenure.commits.iter().filter(|(offset, _)| Some(*offset) >= tenure.finished_until);
+        let is_committed = (complete.clone())
+            .any(|(_, response)| matches!(response, CommitResponse::Accepted(before) if *before <= id));
         let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;
         // After a seek or a reset, the position to commit is no longer that of the finished records.
-        if tenure.has_jumped || has_waited || tenure.finished_until.is_none_or(is_committed) {
+        if tenure.has_jumped || has_waited || tenure.finished_until.is_none() || is_committed {
             verdict.judge(Check::Processors, None, None);
             return Ok(());
         }
@@ -571,6 +570,8 @@ impl<'a> Model<'a> {
             Excuse::TopicRecreated
         } else if injected.any(|error| !error.code.is_retriable() || error.at >= since) {
             Excuse::InjectedError
+        } else if complete.any(|(_, response)| *response == CommitResponse::UnknownTopic) {
+            Excuse::TopicUnknownToCoordinator
         } else {
             return Err("released a partition without its commit");
         };

@@ -85,6 +85,8 @@ pub enum CommitResponse {
     Accepted(EventId),
     /// The coordinator has written nothing.
     Refused,
+    /// The coordinator has answered that it does not know the topic.
+    UnknownTopic,
 }
 
 /// Something that a program has done, or that the witness has seen on its connections.

@@ -14,6 +14,8 @@ pub enum Excuse {
     LostCoordinatorState,
     /// The topic was deleted and created again.
     TopicRecreated,
+    /// A coordinator without current metadata has refused a commit as if its topic had been deleted.
+    TopicUnknownToCoordinator,
     /// The coordinator has deleted the offset after offsets.retention.minutes.
     OffsetExpired,
     /// The coordinator has deleted the empty group or converted it to the other protocol, so its generations start again.

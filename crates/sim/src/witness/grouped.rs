@@ -205,6 +205,9 @@ impl GroupWitness<'_> {
                 let (Some(of), Step::Commit(point, response)) = (of, &mut event.step) else { continue };
                 *response = match of.error_code {
                     ErrorCode::NONE => CommitResponse::Accepted(received),
+                    ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                        CommitResponse::UnknownTopic
+                    }
                     code if code.is_retriable()
                         || code.is_unknown()
                         || code == ErrorCode::UNKNOWN_SERVER_ERROR =>
