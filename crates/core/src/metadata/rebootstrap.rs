@@ -101,6 +101,10 @@ impl Metadata {
         let agrees = |node| {
             network.other_cluster_at(node).is_some_and(|other| other.is_at_all_addresses && other.id == id)
         };
+        // Two situations look the same at a single address. A test cluster may have been wiped and restarted with a new id, and then the
+        // client should follow it. Or our brokers are down, and one of their addresses has been given to a broker of an unrelated cluster.
+        // Following that one would write the queued records into the wrong cluster, and report them as delivered. So the client switches
+        // only if every configured address leads to the same new cluster.
         if nodes.all(agrees) {
             self.change_cluster(id, now);
             self.publish();

@@ -160,6 +160,9 @@ impl RefreshSchedule {
     pub(super) fn note_success(&mut self, planned: &PlannedRequest, now: Instant) {
         self.note_end(planned);
         if !planned.partial {
+            // A response satisfies only the refreshes that were requested before its request was sent. Suppose that a broker builds its
+            // response, a leader then changes, and a produce error requests a refresh while that response is still in flight. It names the
+            // old leader, so another request must follow (metadata_04).
             self.needed = self.needed.filter(|(version, _)| *version > planned.request_version);
             self.last_full_success = Some(now);
         }

@@ -3,6 +3,14 @@
 //! A response can contradict the view, for example with an older leader epoch or without a known topic. Either that broker's metadata is
 //! stale, or the cluster has really changed. So the client applies such a change only when further responses confirm it, if possible from
 //! another broker.
+//!
+//! Neither of the simple rules works. Suppose that a consumer reads a topic with id B, and a lagging broker reports id A, from before the
+//! topic was recreated. A client that believed every response would reset its positions, and skip or repeat records. Now suppose that a
+//! cluster is restored from a backup, and a leader epoch goes from 9 back to 4. A client that ignored every lower epoch would keep using
+//! the old leader.
+//!
+//! Counting responses is not enough either, because a lagging broker gives the same answer each time. So the responses must come from two
+//! brokers, or else span 5 s, in case the client can reach only one. See "Metadata" in docs/dev/design.md.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,12 @@
 //!
 //! A broker is unresponsive after a multiple of the usual response time, but at least after a fixed minimum. The estimate is the one that
 //! TCP uses for retransmissions (RFC 6298). Kafka's clients notice a silent broker only after request.timeout.ms.
+//!
+//! The mark is a guess, and is often wrong: a garbage collection of 700 ms looks exactly like a dead host. So it may trigger only
+//! precautions that are harmless for a live broker. The client asks other brokers for metadata, sends this one no new batches, and limits
+//! the memory of its partitions. The mark alone never fails or resends a batch. Batches in flight move when the metadata shows a leader
+//! with a higher epoch. That is why the bound can be 500 ms, whereas a request timeout of 500 ms would keep cutting off slow brokers. See
+//! "Detecting a dead broker" in docs/dev/design.md.
 
 use std::time::Duration;
 

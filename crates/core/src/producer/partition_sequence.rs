@@ -124,6 +124,12 @@ impl PartitionSequence {
 
     /// Handles a batch that will not be sent again, although the broker may not have it.
     pub(crate) fn lost(&mut self, batch: &ProducerBatch) {
+        // Suppose that the batch 10..=19 expires without a response. The leader now expects either 10 or 20, and we cannot tell which.
+        // Reusing 10..=19 for new records would lose them if the leader has the expired batch, because it would acknowledge them as a
+        // duplicate. Starting a new epoch at once is not safe either: if 20..=29 is in doubt, it could be written in both epochs.
+        //
+        // So the partition sends only its batches in doubt, unchanged. If one at or after this batch is acknowledged, the sequence
+        // continues. Otherwise `resolve` starts a new epoch when no doubt is left.
         if batch.sequence.is_some() {
             self.unresolved = self.unresolved.max(Some(batch.order));
         }

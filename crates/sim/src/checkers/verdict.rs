@@ -1,6 +1,11 @@
 //! [`Verdict`]: the violations of a run, and how much each check has judged and excused.
 //!
 //! A check that excuses most of what it sees passes every seed and proves nothing. The [`Tally`] shows whether that has happened.
+//!
+//! Excuses are needed because Kafka itself cannot keep every promise under every fault. For example, a leader that has forgotten a producer
+//! writes a retry a second time. But if that turned the check for duplicates off for the whole run, it would also hide a bug that
+//! duplicates another record a minute later. So a checker passes each item to `Verdict::judge` separately, with an excuse only if the event
+//! has affected that item. See "How the simulation judges a run" in docs/dev/design.md.
 
 use std::collections::BTreeMap;
 use std::fmt;

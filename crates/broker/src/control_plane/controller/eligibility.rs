@@ -8,6 +8,12 @@
 //!
 //! Kafka elects the last known leader in the second case, whatever it has lost. Kafka also elects an eligible leader replica while the last
 //! leader is down, which loses that leader's records of acks=1.
+//!
+//! For example, brokers 1, 2 and 3 have the offsets 0 to 99. Brokers 2 and 3 go down, which leaves broker 1 alone in the ISR. It then loses
+//! power, and returns with only 0 to 79. If it led again because it was the last in-sync replica, the others would truncate their logs to
+//! match, and destroy the last copies of twenty acknowledged records. The controller cannot know which log is the most complete before it
+//! has seen all of them, so the partition stays offline until then, unless an eligible leader replica returns intact or unclean elections
+//! are enabled.
 
 use std::sync::Arc;
 

@@ -504,6 +504,14 @@ impl ReplicationState {
 
     /// Advances the high watermark, if possible (Kafka: `Partition.maybeIncrementLeaderHW`).
     fn maybe_increment_high_watermark(&mut self, now: Duration) -> Option<i64> {
+        // Every replica that the controller could elect must have all records below the high watermark. That has two consequences.
+        //
+        // While a change of the ISR is pending, the members of both the old and the proposed ISR count. Suppose that we have asked to add
+        // broker 3, and the controller has agreed, but its response is delayed. If we acknowledged a record without broker 3 and then died,
+        // broker 3 could be elected without that record. The same holds for a removal that the controller has not made yet.
+        //
+        // And while the ISR is below the minimum, the high watermark stands still. The controller relies on this when it keeps the replicas
+        // that have dropped out as eligible leaders (KIP-966).
         if self.role != Role::Leader || self.isr.len() < self.min_isr() {
             return None;
         }

@@ -1,4 +1,12 @@
 //! [`CommitManager`]: commits offsets. Kafka: `CommitRequestManager`.
+//!
+//! `PartitionOffsets` decides which offset may be committed. This file makes sure that commits take effect in the right order, because the
+//! coordinator simply keeps the last offset that it receives, even a lower one. If commits of 10 and 20 were in flight together and the
+//! first had to be retried, the group would end at 10. So only one request is in flight, and the calls that wait are merged into the next
+//! one, where a later call replaces the offset of an earlier one.
+//!
+//! A request that has timed out can still arrive after its successor, and the client cannot notice that. Therefore it never leaves out an
+//! offset because the group "already has it": the next commit of 20 is what repairs the late 10.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -182,6 +190,10 @@ impl CommitManager {
     fn merge_calls(&mut self, offsets: &mut OffsetsToCommit, turn: &ConsumerTurn<'_>) -> Vec<CommitCall> {
         let mut calls = Vec::new();
         for mut call in self.calls.drain(..) {
+            // The request carries the member's current generation, not the one from the time of the call. Suppose that a commit of 10 waits
+            // for a retry while the partition moves to another member, which commits 50, and then comes back. The coordinator would accept
+            // our 10 and undo that progress. So owning the partition now is not enough: the member must have owned it without interruption
+            // since the call.
             let is_foreign = |partition: &&TopicPartition| {
                 let is_owned = |offsets: &mut PartitionOffsets| offsets.is_owned_since(call.last_id);
                 call.is_subscribed && turn.state.buffer.with_offsets(partition, is_owned) != Some(true)

@@ -371,6 +371,10 @@ impl Reconciliation {
     /// Returns all partitions that the member has, or may take before the coordinator receives a heartbeat that is submitted now.
     /// The coordinator may give any other partition to another member (consumer_55).
     fn reported(&self) -> BTreeSet<(Uuid, i32)> {
+        // Suppose that the member is offered partition 3, but must wait for the metadata of its topic. It sends a heartbeat, the metadata
+        // arrives, and it starts to read. Meanwhile the coordinator has decided to move partition 3 again. If the heartbeat listed only the
+        // partitions that the member held when it was built, the coordinator would take it as proof that 3 is released, and the partition
+        // would have two owners.
         let held = self.applied.iter().chain(self.applying.iter().flatten());
         let offered = self.target.iter().flat_map(|target| &target.topic_partitions);
         held.map(|(id, partition)| (*id, partition.partition))

@@ -115,6 +115,10 @@ impl MemberSession {
         if let OutageCheck::HoldsRecordsUntil(until) = self.outage {
             return (Instant::ORIGIN, turn_at.min(until));
         }
+        // The permission to read is a lease that each turn renews, rather than a flag that the driver clears. Suppose that the process is
+        // frozen for a minute, and the group gives its partitions to another member. When the process wakes up, the application's thread
+        // may run before the driver does. With a flag, it would process its buffered records after the new owner has already processed
+        // later ones. A lease has expired by then, whichever thread runs first.
         let readable_until =
             if self.check == FreezeCheck::None { now + self.freeze_time } else { Instant::ORIGIN };
         (readable_until.min(self.timeout_at()), turn_at)

@@ -1,4 +1,12 @@
 //! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
+//!
+//! A partition leaves a member in one of two ways. When it is *revoked*, the group waits for this member, so there is time to finish the
+//! records in work, commit them, and run the callback. The commit must come before the member tells the coordinator. If records up to 49
+//! are handled but the group still has offset 10, the next owner would process forty records again. The waits have deadlines, because a
+//! member that holds up a rebalance for too long is removed from the group.
+//!
+//! When a partition is *lost*, another member may already own it and have committed later offsets. So it is dropped at once, without a
+//! commit. See "Group membership" in docs/dev/design.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

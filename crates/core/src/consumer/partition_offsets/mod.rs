@@ -349,6 +349,11 @@ impl PartitionOffsets {
     /// record is in work (invariants 2 and 4).
     fn catch_up(&mut self) {
         self.note_end_of_skip();
+        // Suppose that records 0 to 9 are followed by a transaction marker at 10. Once record 9 is handled, the commit must be 11, or the
+        // group would show a lag of 1 for ever. But while record 9 is in work, a commit of 11 would skip it after a crash.
+        //
+        // A program that stores its offsets expects commits to contain only what it has stored. If it has stored 300 and seeks to 700,
+        // `is_skipping` therefore keeps the commit at 300 until it stores a record from after the seek (consumer_82).
         let follows_position = match self.handling {
             Handling::NextPoll => true,
             Handling::Store | Handling::Processor => !self.is_skipping,

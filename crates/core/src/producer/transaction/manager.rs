@@ -134,6 +134,13 @@ impl TransactionManager {
 
     /// Stops the Sender between two transactions, if the next one needs a new epoch.
     fn check_epoch(&self, turn: &mut ProducerTurn<'_>) {
+        // Below TV2, consecutive transactions share a producer epoch, so a broker cannot tell which of them a request belongs to. Suppose
+        // that the EndTxn of one transaction is delayed, and its retry succeeds. If the first copy arrives in the middle of the next
+        // transaction, the coordinator commits half of that one. A delayed batch can join the wrong transaction in the same way.
+        //
+        // So every event that may leave a request on its way sets `needs_new_epoch`. Raising the epoch aborts an open transaction, so it
+        // waits until this one has ended. Clearing the identity then stops the Sender, and makes `next_request` send InitProducerId. With
+        // TV2, the response to EndTxn already brings a new epoch.
         let ProducerState { transaction, settings, .. } = &*turn.state;
         let is_due = transaction.needs_new_epoch
             || turn.now >= self.renew_at

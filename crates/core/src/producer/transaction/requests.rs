@@ -230,6 +230,10 @@ impl TxnRequest {
     }
 
     pub(super) fn effect_of(&self, code: ErrorCode, settings: &TransactionSettings) -> ErrorEffect {
+        // An abortable error tells the application that nothing was committed, so that it can safely send the records again. For EndTxn, we
+        // may say that only if the error proves it. After UNKNOWN_SERVER_ERROR, for example, the coordinator may already have written the
+        // commit to its log, so we ask again. If the outcome can no longer be found out, the error is fatal. Before EndTxn nothing can be
+        // committed, so an unexpected error for an addition is abortable.
         match (self, code) {
             // The consumer has read these topics, so one was probably deleted. A retry by name could reach its successor.
             (

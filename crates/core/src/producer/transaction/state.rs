@@ -104,6 +104,9 @@ pub(super) struct TransactionCalls {
 impl TransactionCalls {
     /// Refuses other calls while the application does not know the result of a commit or an abort (transactions_09).
     fn check_no_end_is_unfinished(&self, call: &'static str) -> Result<(), TransactionError> {
+        // A timeout ends only the application's wait, while the driver keeps committing. If we accepted an abort now, the application would
+        // believe that its records are gone, and send them again, although the coordinator may have committed them. So it has to repeat the
+        // same call until it learns the outcome.
         match self.unfinished_call() {
             Some(TransactionCall::Commit) => Err(TransactionPhase::Committing.refusal(call)),
             Some(TransactionCall::Abort) => Err(TransactionPhase::Aborting.refusal(call)),
