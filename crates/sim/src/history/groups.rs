@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::consumers::ConsumerId;
-
 /// The recorded events of a group's coordinator.
 #[derive(Debug, Clone, Default)]
 pub struct GroupHistory {
@@ -15,8 +13,10 @@ pub struct GroupHistory {
     pub protocols: BTreeSet<bool>,
     /// How many JoinGroup requests without a member id have had no response, by machine.
     pub unanswered_joins: BTreeMap<u32, usize>,
-    /// The consumers that have got an assignment in the newest classic generation, by machine.
-    pub synced: (i32, BTreeMap<u32, BTreeSet<ConsumerId>>),
+    /// The classic generations, with the member ids for which their leaders have computed an assignment.
+    pub computed_for: BTreeSet<(i32, String)>,
+    /// The newest classic generation, with the member ids that have got an assignment in it.
+    pub synced: (i32, BTreeSet<String>),
 }
 
 impl GroupHistory {
@@ -24,6 +24,7 @@ impl GroupHistory {
     /// assignment, even if the old instance was about to ask for another one.
     #[must_use]
     pub fn has_reused_assignment(&self) -> bool {
-        self.synced.1.values().any(|consumers| consumers.len() > 1)
+        let (generation, members) = &self.synced;
+        members.iter().any(|member| !self.computed_for.contains(&(*generation, member.clone())))
     }
 }

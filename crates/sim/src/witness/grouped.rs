@@ -23,6 +23,7 @@ pub(super) enum PendingGroupRequest {
     Commit(Range<EventId>),
     Sync {
         generation: i32,
+        member_id: String,
     },
     Heartbeat(EventId),
     ConsumerHeartbeat(EventId),
@@ -82,9 +83,13 @@ impl GroupWitness<'_> {
             }
             ApiKey::SyncGroup => {
                 self.history.group.protocols.insert(false);
-                PendingGroupRequest::Sync {
-                    generation: SyncGroupRequest::decode(body, version).ok()?.generation_id,
-                }
+                let SyncGroupRequest { generation_id: generation, member_id, assignments, .. } =
+                    SyncGroupRequest::decode(body, version).ok()?;
+                self.history
+                    .group
+                    .computed_for
+                    .extend(assignments.into_iter().map(|of| (generation, of.member_id)));
+                PendingGroupRequest::Sync { generation, member_id }
             }
             ApiKey::Heartbeat => PendingGroupRequest::Heartbeat(sent),
             ApiKey::ConsumerGroupHeartbeat
@@ -128,7 +133,7 @@ impl GroupWitness<'_> {
             PendingGroupRequest::Commit(events) => {
                 self.note_commit(events, decode(ApiKey::OffsetCommit, version, frame)?);
             }
-            PendingGroupRequest::Sync { generation } => {
+            PendingGroupRequest::Sync { generation, member_id } => {
                 let response: SyncGroupResponse = decode(ApiKey::SyncGroup, version, frame)?;
                 let mut decoder =
                     Decoder::new(Some(response.assignment).filter(|_| response.error_code.is_ok())?);
@@ -136,7 +141,7 @@ impl GroupWitness<'_> {
                 if std::mem::replace(newest, generation) != generation {
                     synced.clear();
                 }
-                synced.entry(self.client).or_default().extend(self.consumer);
+                synced.insert(member_id);
                 let version = decoder.i16("version").ok()?;
                 for topic in
                     ConsumerProtocolAssignment::decode(&mut decoder, version).ok()?.assigned_partitions
