@@ -1,4 +1,4 @@
-//! Writes docs/benchmarks.md, docs/dev/measurements.md and the plots from the saved results.
+//! Writes docs/benchmarks.md, docs/benchmark-results.md, docs/dev/measurements.md and the plots from the saved results.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,21 +13,35 @@ use crate::sections::{SECTIONS, Section};
 use crate::workload::ROUNDS;
 use crate::{summary, targets};
 
-const SETUP: &str = "
+const OVERVIEW: &str = "# Benchmarks
+
+We compared Milena with five other Kafka clients against Apache Kafka 4.4.0, all on one machine. [Benchmark results](benchmark-results.md)
+describes the setup and has the full tables.
+
+";
+
+const SETUP: &str = "# Benchmark results
+
+This page has the measurements behind the [summary](benchmarks.md).
+
 ## Setup
 
-The clients run in turns, in a random order, against Apache Kafka 4.4.0 after a warm-up, and share the machine's cores with it. The peers are franz-go 1.22, Java's client 4.4.0,
-librdkafka 2.16 through rdkafka 0.39, `confluent` (the crate confluent-kafka 1.0) and krafka 0.28. [The Rust clients](rust-clients.md) compares
-their features. Each run is a new process and includes its start, which costs Java and librdkafka most. The plot has the best row of each peer.
+We call the other clients *peers*. They are franz-go 1.22, Java's client 4.4.0, librdkafka 2.16 through rdkafka 0.39, `confluent` (the crate
+confluent-kafka 1.0) and krafka 0.28. [The Rust clients](rust-clients.md) compares the features of those for Rust.
 
-A figure is the median of at least three rounds. Outside the main cases, a peer gets no further round once another peer is 1.5 times as good in
-each figure. The records of each producer's run are read back and counted. The spread is the mean of two clients' ranges.
+After a warm-up, the clients run one after the other in a random order, which makes one *round*. They share the machine's cores with Apache
+Kafka 4.4.0. Each run is a new process and includes its startup time, which costs Java and librdkafka the most. After each run of a producer,
+its records are read back and counted.
+
+Each figure is the median of at least three rounds. Outside the main cases, we stop measuring a peer early if another peer is 1.5 times as good
+in every figure. The *spread* shows how noisy a comparison is: it is the range of a client's results, averaged over the two clients.
 ";
 
 const LOSSES: &str = "
 ## Where a peer is ahead
 
-**Bold** is ahead in every round, or by more than the spread.
+These are all figures in which a peer's median is better than Milena's. **Bold** marks a clear lead, which means that the peer was ahead in
+every round, or by more than the spread.
 
 | case | figure | Milena | best peer | spread |
 |---|---|---:|---:|---:|
@@ -51,7 +65,7 @@ The other cases are in `docs/dev/measurements.md`, and `bench/README.md` says ho
 
 const TARGETS: &str = "# Targets and measurements
 
-`cargo run --release --bin all` in `bench/` writes this page, and [Benchmarks](../benchmarks.md), which has the setup and the main cases.
+`cargo run --release --bin all` in `bench/` writes this page, and [Benchmark results](../benchmark-results.md), which has the setup and the main cases.
 [Performance](performance.md) has the profiles, and the reasons for missed targets.
 
 ## Targets
@@ -86,7 +100,8 @@ const MAIN_COLUMNS: usize = 2;
 
 pub fn write(docs: &Path) -> Result<()> {
     let saved = Saved::load(docs, &IN_BOOK)?;
-    let (mut book, mut dev) = (opening(docs, &saved)?, targets_table(docs, &saved)?);
+    write_overview(docs, &saved)?;
+    let (mut book, mut dev) = (opening(&saved)?, targets_table(docs, &saved)?);
     for (section, results) in &saved.sections {
         match IN_BOOK.contains(&section.name) {
             true => book += &details(docs, section, results, "results")?,
@@ -95,24 +110,29 @@ pub fn write(docs: &Path) -> Result<()> {
     }
     for section in SECTIONS.iter().filter(|section| IN_BOOK.contains(&section.name)) {
         let link = format!("#{})", anchor(section.title));
-        dev = dev.replace(&format!("({link}"), &format!("(../benchmarks.md{link}"));
+        dev = dev.replace(&format!("({link}"), &format!("(../benchmark-results.md{link}"));
     }
     std::fs::create_dir_all(docs.join("dev"))?;
     std::fs::write(docs.join("dev/measurements.md"), dev)?;
-    Ok(std::fs::write(docs.join("benchmarks.md"), book)?)
+    Ok(std::fs::write(docs.join("benchmark-results.md"), book)?)
 }
 
 fn anchor(title: &str) -> String {
     title.to_lowercase().replace([':', ','], "").replace(' ', "-")
 }
 
-/// Returns the book's page before its sections, and writes its plot.
-fn opening(docs: &Path, saved: &Saved) -> Result<String> {
+/// Writes the short page that a visitor sees first, and its plot.
+fn write_overview(docs: &Path, saved: &Saved) -> Result<()> {
     std::fs::create_dir_all(docs.join("results"))?;
     std::fs::write(docs.join("results/summary.svg"), plot::svg(&summary::panels(saved)))?;
-    let mut page = "# Benchmarks\n\n![Milena and five other clients](results/summary.svg)\n\n".to_owned();
-    page += &summary::sentences(saved);
-    page += SETUP;
+    let plot = "\n![Milena and five other clients](results/summary.svg)\n\n\
+        The plot shows Milena with its defaults, and each other client with the best settings that we measured.\n";
+    Ok(std::fs::write(docs.join("benchmarks.md"), [OVERVIEW, &summary::sentences(saved), plot].concat())?)
+}
+
+/// Returns the page of results before its sections.
+fn opening(saved: &Saved) -> Result<String> {
+    let mut page = SETUP.to_owned();
     let origins = saved.sections.iter().map(|(_, results)| &*results.origin);
     for origin in distinct(origins.filter(|origin| !origin.is_empty())) {
         writeln!(page, "\nMeasured on {origin}.")?;
@@ -239,7 +259,7 @@ fn cell(values: &[f64], has_range: bool) -> String {
 mod tests {
     use super::*;
 
-    /// Returns both pages for runs of (client, records/s, CPU).
+    /// Returns all pages for runs of (client, records/s, CPU).
     fn pages(runs: &[(&str, f64, f64)]) -> Result<String> {
         let (docs, mut results) = (tempfile::tempdir()?, Results::default());
         for (client, rate, cpu) in runs {
@@ -252,7 +272,7 @@ mod tests {
         std::fs::write(docs.path().join("dev/performance.md"), "## Produce\n")?;
         write(docs.path())?;
         let read = |name| std::fs::read_to_string(docs.path().join(name));
-        Ok(read("benchmarks.md")? + &read("dev/measurements.md")?)
+        Ok(read("benchmarks.md")? + &read("benchmark-results.md")? + &read("dev/measurements.md")?)
     }
 
     #[test]
@@ -265,7 +285,7 @@ mod tests {
         ])?;
         for part in [
             "needs 200 % of the CPU time of franz-go to produce",
-            "in 1 of 2 figures, and in 1 in every round or by more than the rounds' spread: *produce, 100 B* (CPU µs/record).",
+            "in 1 of 2 figures, and clearly so in 1. The clear losses are in these areas: Produce.",
             "| produce, 100 B | records/s | 30 | 15 (franz-go, runs: 2) | 0.100 | **0.050 (franz-go, runs: 2)** |",
             "| 2.25 (1.50 to 3) |",
             "CPU, × franz-go | ≤ 0.3 | 2 | **missed**: [profile](performance.md#produce)",
@@ -293,7 +313,7 @@ mod tests {
             ("milena", 30.0, 0.1),
         ])?;
         for part in [
-            "in 1 of 2 figures, and in none in every round or by more",
+            "in 1 of 2 figures, but never clearly.",
             "| produce, 100 B | records/s | 20 | 21 (franz-go, runs: 2) | 11 |",
             "by more than the spread | ≤ 0 | 0 | met",
             "CPU, × franz-go | ≤ 0.3 | 0.200 | met",

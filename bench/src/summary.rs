@@ -1,11 +1,11 @@
-//! The opening of the book's page: one plot and five sentences. All figures and losses come from the results.
+//! The book's summary of the benchmarks: one plot and five results. All figures and losses come from the results.
 
 use crate::client::Client;
-use crate::comparison::{CPU, best, is_peer};
+use crate::comparison::{self, CPU, Cell, best, is_peer};
 use crate::plot::Panel;
 use crate::results::{distinct, median, number, quantile};
 use crate::saved::Saved;
-use crate::sections::{dead_host, embedded, links};
+use crate::sections::{Section, dead_host, embedded, links};
 
 const PRODUCE: [&str; 3] = ["produce", "produce, 100 B", CPU];
 const CONSUME: [&str; 3] = ["consume", "consume, in a group", CPU];
@@ -57,10 +57,10 @@ pub fn sentences(saved: &Saved) -> String {
     };
     let kafka_start_s = figure(["broker-start", embedded::KAFKA_START, "ms"], "kafka") / 1e3;
     [
-        format!("**CPU:** for [records of 100 B](#produce), Milena needs {} to produce, and {} to consume, each time the best peer.", share(PRODUCE), share(CONSUME)),
-        format!("**Distance:** with its defaults it reads a partition that is [50 ms away](#links) at {} MB/s, and the best peer at {} with defaults, or at {} when tuned for the link.", ours(LINK), rate(false), rate(true)),
-        format!("**Faults:** when [a broker's host dies](#a-host-dies), its records wait {} s longer than Kafka needs for new leaders, and those of the peers {}, or {} with short timeouts.", ours(DEAD_HOST), waits(false), waits(true)),
-        format!("**Tests:** three [embedded brokers](#the-embedded-broker-start) start and acknowledge a record in {} ms, and three of Kafka in {} s.", ours(["broker-start", "in memory", "ms"]), number(kafka_start_s)),
+        format!("**CPU time.** For [records of 100 bytes](benchmark-results.md#produce), Milena needs {} to produce, and {} to consume. Each comparison is with the best other client.", share(PRODUCE), share(CONSUME)),
+        format!("**Distant brokers.** With default settings, Milena reads a partition that is [50 ms away](benchmark-results.md#links) at {} MB/s. The best other client reaches {}, or {} when tuned.", ours(LINK), rate(false), rate(true)),
+        format!("**Failover.** When [a broker's host dies](benchmark-results.md#a-host-dies), Milena's records wait {} s longer than Kafka needs to elect new leaders. The other clients add {}, or {} with short timeouts.", ours(DEAD_HOST), waits(false), waits(true)),
+        format!("**Starting a test cluster.** Three [embedded brokers](benchmark-results.md#the-embedded-broker-start) start and acknowledge a record in {} ms. Three Kafka brokers take {} s.", ours(["broker-start", "in memory", "ms"]), number(kafka_start_s)),
         losses(saved),
     ]
     .map(|sentence| format!("- {sentence}\n"))
@@ -70,21 +70,33 @@ pub fn sentences(saved: &Saved) -> String {
 fn losses(saved: &Saved) -> String {
     let cells = saved.cells();
     let ahead = cells.iter().filter(|cell| cell.is_peer_ahead()).count();
-    let lost: Vec<_> = cells.iter().filter(|cell| cell.is_lost()).collect();
-    let case = |case| {
-        let figures: Vec<_> =
-            lost.iter().filter(|cell| cell.case == case).map(|cell| cell.column.1).collect();
-        format!("*{case}* ({})", figures.join(", "))
-    };
-    let cases: Vec<_> = distinct(lost.iter().map(|cell| cell.case)).into_iter().map(case).collect();
-    let clearly = match lost.len() {
-        0 => "in none in every round or by more than the rounds' spread".to_owned(),
-        count => {
-            format!("in {count} in every round or by more than the rounds' spread: {}", cases.join("; "))
+    let mut areas = Vec::new();
+    for (section, results) in &saved.sections {
+        if comparison::cells(results, section.columns).iter().any(Cell::is_lost) {
+            areas.push(area_of(section));
         }
+    }
+    let clearly = match cells.iter().filter(|cell| cell.is_lost()).count() {
+        0 => "but never clearly".to_owned(),
+        count => format!(
+            "and clearly so in {count}. The clear losses are in these areas: {}",
+            distinct(areas.into_iter()).join(", ")
+        ),
     };
     format!(
-        "**Losses:** [a peer is ahead](#where-a-peer-is-ahead) in {ahead} of {} figures, and {clearly}.",
+        "**Where Milena loses.** [Another client is ahead](benchmark-results.md#where-a-peer-is-ahead) in {ahead} of {} figures, {clearly}.",
         cells.len()
     )
+}
+
+/// Describes a section for a visitor who has not seen its tables.
+fn area_of(section: &Section) -> &'static str {
+    match section.name {
+        "latency" => "latency and CPU time at low rates",
+        "links" | "narrow-links" => "some cases on distant or slow links",
+        "round-trips" => "round trips at startup",
+        "three-brokers" => "producing to three brokers",
+        "variations" => "other record sizes or settings",
+        _ => section.title,
+    }
 }
