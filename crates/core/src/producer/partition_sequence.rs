@@ -107,14 +107,16 @@ impl PartitionSequence {
         self.next = increment_sequence(self.next, records);
     }
 
-    /// Handles the acknowledgement of the batch with this `order`. The leader now expects the sequence number after it.
-    pub(crate) fn acknowledged(&mut self, order: u64, node: NodeId, now: Instant) {
+    /// Handles the acknowledgement of the batch with this `order`. The leader now expects the sequence number after it. Returns the
+    /// highest `order` that was acknowledged in this sequence.
+    pub(crate) fn acknowledged(&mut self, order: u64, node: NodeId, now: Instant) -> u64 {
         self.leader_check = None;
         let highest = self.last_acknowledgement.map_or(order, |last| last.order.max(order));
         self.last_acknowledgement = Some(Acknowledgement { node, at: now, order: highest });
         if self.unresolved.is_some_and(|lost| lost <= order) {
             self.unresolved = None;
         }
+        highest
     }
 
     /// Whether `node` has just shown that it has the producer's state, so that it refuses a batch after a missing one (idempotence_61).

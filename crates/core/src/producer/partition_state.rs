@@ -240,10 +240,9 @@ impl PartitionState {
         self.in_flight.remove(place)
     }
 
-    /// Whether no earlier batch waits or is in flight.
-    pub(crate) fn is_first(&self, batch: &ProducerBatch) -> bool {
-        !self.has_in_flight_before(batch.order)
-            && self.waiting.front().is_none_or(|first| first.order > batch.order)
+    /// Whether a batch with a lower `order` waits or is in flight.
+    pub(crate) fn has_batch_before(&self, order: u64) -> bool {
+        self.has_in_flight_before(order) || self.waiting.front().is_some_and(|first| first.order < order)
     }
 
     /// Puts a batch that was sent, or a part of one, back into the waiting batches in order (accumulator_25).

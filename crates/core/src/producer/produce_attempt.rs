@@ -137,8 +137,11 @@ impl PartitionState {
     }
 
     fn acknowledge(&mut self, batch: &ProducerBatch, outcome: Outcome, node: NodeId, now: Instant) {
-        self.sequence.is_probing &= !self.is_first(batch);
-        self.sequence.acknowledged(batch.order, node, now);
+        // Batches go one at a time until none is left before an acknowledged one. The leader remembers its last five batches, including
+        // those that are no longer in flight. Suppose that it has written batches 1 and 2, but has acknowledged only 2. If the retry of 1 were
+        // in flight with 3 to 6 and failed again, the leader could no longer recognise it as a duplicate (idempotence_34).
+        let highest = self.sequence.acknowledged(batch.order, node, now);
+        self.sequence.is_probing &= self.has_batch_before(highest);
         batch.complete(outcome);
     }
 

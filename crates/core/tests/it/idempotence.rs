@@ -193,6 +193,22 @@ fn idempotence_34_five_batches_in_flight_stay_in_order() {
     }
 }
 
+/// Tries every choice of the first eight requests that are written, but get an error.
+#[test]
+fn idempotence_34_leader_still_remembers_each_repeated_batch() {
+    for choice in 0..=u8::MAX {
+        let mut test = Test::warm(ProducerConfig { batch_max_records: 1, ..config() }, 1, &[1]);
+        for request in 0..u8::BITS {
+            let fails = (choice >> request) & 1 == 1;
+            test.fault(if fails { Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT) } else { Fault::None });
+        }
+        let values: Vec<String> = (0..12).map(|n| format!("{n:02}")).collect();
+        let sent: Vec<_> = values.iter().map(|value| test.send_now(0, value)).collect();
+        assert!(test.outcomes(sent).iter().all(Result::is_ok), "{}", test.transcript(0));
+        assert_eq!(test.values(0), values, "{choice:08b}");
+    }
+}
+
 #[test]
 fn idempotence_34_first_batch_of_a_sequence_is_sent_alone() {
     let mut test = Test::new(config(), 1, &[1]);
