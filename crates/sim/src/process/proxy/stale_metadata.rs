@@ -29,7 +29,12 @@ pub(super) struct StaleMetadata {
 }
 
 impl StaleMetadata {
+    /// Notes a true response that reaches the client. One that another fault has replaced or lost does not count, because it would not
+    /// separate two series of old responses.
     pub(super) fn remember(&mut self, question: Question, response: &Bytes) {
+        if !self.is_stale {
+            self.remaining = self.remaining.saturating_sub(1);
+        }
         self.first_responses.entry(question).or_insert_with(|| response.clone());
     }
 
@@ -40,7 +45,7 @@ impl StaleMetadata {
             self.is_stale = !self.is_stale;
             self.remaining = chance.range(1, if self.is_stale { SERIES_MAX } else { TRUE_SERIES_MAX });
         }
-        self.remaining -= 1;
+        self.remaining -= u64::from(self.is_stale);
         self.is_stale.then(|| [&id.to_be_bytes(), &old[4..]].concat().into())
     }
 }
