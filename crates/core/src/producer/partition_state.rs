@@ -206,9 +206,6 @@ impl PartitionState {
         let Some((_, first)) = self.next_waiting() else {
             return self.sequence.is_unresolved().then_some(Blocked::UntilEvent);
         };
-        if self.has_stale_leader_epoch() {
-            return Some(Blocked::UntilEvent);
-        }
         // A new leader does not have to wait for the backoff after the old leader's failure (KIP-951).
         let new_leader = first.attempted_epoch.is_some() && self.leader_epoch > first.attempted_epoch;
         (now < first.retry_at && !new_leader).then_some(Blocked::Until(first.retry_at))
@@ -222,15 +219,14 @@ impl PartitionState {
             .find(|(_, batch)| !self.sequence.is_unresolved() || batch.is_in_doubt())
     }
 
-    /// Whether the known leader epoch is older than the one that the next batch was already sent to. Then the metadata is outdated: the
-    /// former leader would only report a gap. A topic that was created again starts at epoch 0, so only epochs of one topic are compared.
-    pub(crate) fn has_stale_leader_epoch(&self) -> bool {
-        self.next_waiting().is_some_and(|(_, first)| {
-            first.is_in_doubt()
-                && first.attempted_topic == self.topic_id
-                && self.leader_epoch.is_some()
-                && self.leader_epoch < first.attempted_epoch
-        })
+    /// Whether the known leader epoch is older than one in which this batch was already sent.
+    ///
+    /// The known leader may then be a former one, so its denial of the batch proves nothing. The batch is still sent to it, unchanged, because
+    /// epochs can really go back: after a restore from a backup, or if a topic without an id is created again.
+    pub(crate) fn has_stale_leader_epoch(&self, batch: &ProducerBatch) -> bool {
+        batch.attempted_topic == self.topic_id
+            && self.leader_epoch.is_some()
+            && self.leader_epoch < batch.attempted_epoch
     }
 
     /// Removes the batch of this request from those in flight. `None` if it was already taken back. Then the result of the request has no

@@ -58,7 +58,9 @@ impl PartitionState {
     ) {
         batch.attempts = batch.attempts.saturating_add(1);
         batch.completion().note_sent();
-        (batch.attempted_topic, batch.attempted_epoch) = (self.topic_id, self.leader_epoch);
+        if !(batch.is_in_doubt() && self.has_stale_leader_epoch(&batch)) {
+            (batch.attempted_topic, batch.attempted_epoch) = (self.topic_id, self.leader_epoch);
+        }
         // Several batches in flight stay in order only because the leader rejects a batch that follows a missing one. A leader without
         // state for this producer does not do that. If it rejected 0..=9 with NOT_ENOUGH_REPLICAS and then accepted 10..=19, the first
         // batch could only be written after the second. So unless this broker has acknowledged a batch a moment ago, the next batch waits

@@ -61,7 +61,7 @@ pub(crate) struct ProducerBatch {
     pub(crate) early_attempts: EarlyAttempts,
     /// The earliest time of the next attempt, unless there is a new leader.
     pub(crate) retry_at: Instant,
-    /// The leader epoch of the last attempt.
+    /// The leader epoch of the last attempt. While the batch is in doubt, it does not go back.
     pub(crate) attempted_epoch: Option<i32>,
     /// The topic that `attempted_epoch` belongs to.
     pub(crate) attempted_topic: Uuid,

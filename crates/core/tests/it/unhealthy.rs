@@ -199,8 +199,7 @@ fn unhealthy_36_returning_leader_writes_no_duplicates() {
 }
 
 #[test]
-fn unhealthy_36_older_leader_epoch_is_not_used() {
-    let mut test = three(config());
+fn unhealthy_36_leader_with_an_older_epoch_can_acknowledge_but_not_deny() {
     let lead = |test: &mut Test, leader: i32, epoch: i32| {
         let partition = test.harness.peer.cluster.partition("t", 2);
         (partition.leader, partition.epoch) = (leader, epoch);
@@ -209,16 +208,26 @@ fn unhealthy_36_older_leader_epoch_is_not_used() {
             test.harness.advance(secs(2));
         }
     };
-    lead(&mut test, 3, 2);
-    // The batch is written but not acknowledged. Then all other brokers return the earlier leader, broker 2.
-    test.fault(Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT));
-    test.logs.borrow_mut().produced.clear();
-    let in_doubt = test.send_now(2, "a");
-    lead(&mut test, 2, 1);
-    assert!(test.produced().iter().all(|produced| produced.broker == 3), "{}", test.transcript(2));
-    lead(&mut test, 3, 2);
-    assert!(test.outcome(in_doubt).is_ok());
-    assert_eq!(test.values(2), ["a"], "{}", test.transcript(2));
+    for is_former_leader in [true, false] {
+        let mut test = three(config());
+        lead(&mut test, 3, 2);
+        // The batch is written but not acknowledged. Then all brokers return the earlier leader, broker 2.
+        test.fault(Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT));
+        let logs = Rc::clone(&test.logs);
+        test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
+            if is_former_leader && request.broker == 2 && cluster.partition("t", 2).leader == 2 {
+                logs.borrow_mut().faults.push_back(Fault::Refuse(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+            }
+            logs.borrow_mut().serve(request, cluster)
+        });
+        let in_doubt = test.send_now(2, "a");
+        lead(&mut test, 2, 1);
+        if is_former_leader {
+            lead(&mut test, 3, 2);
+        }
+        assert!(test.outcome(in_doubt).is_ok());
+        assert_eq!(test.values(2), ["a"], "{}", test.transcript(2));
+    }
 }
 
 #[test]

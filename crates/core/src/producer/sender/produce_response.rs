@@ -142,6 +142,7 @@ impl Sender {
                     let is_leader_confirmed = self.partitions.expected(queue).is_some_and(|known| {
                         let metadata = &turn.client.metadata;
                         known.sequence.is_leader_confirmed(request.node, known.leader, metadata, turn.now)
+                            && !known.has_stale_leader_epoch(&in_flight.batch)
                     });
                     AttemptResult::Error { response: Box::new(partition), is_leader_confirmed }
                 };

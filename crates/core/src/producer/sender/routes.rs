@@ -174,9 +174,6 @@ impl Sender {
             partition.leader = info.and_then(|info| info.leader);
             partition.leader_epoch = info.and_then(|info| info.leader_epoch);
             partition.resolve(settings.policy, state);
-            if partition.has_stale_leader_epoch() {
-                partition.leader = None;
-            }
             match partition.leader {
                 Some(node) => routes.nodes.entry(node).or_default().partitions.push(*id),
                 None => routes.leaderless.push(*id),
