@@ -263,14 +263,20 @@ impl<'a> Model<'a> {
                 self.check_idle_time(at)?;
                 self.note_ready_partitions(at);
                 self.stepped_at = at;
-                return self.apply_work(id, event, step);
+                return self.apply_work(id, event, step, verdict);
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn apply_work(&mut self, id: EventId, event: &ConsumerEvent, step: WorkStep) -> Judgement {
+    fn apply_work(
+        &mut self,
+        id: EventId,
+        event: &ConsumerEvent,
+        step: WorkStep,
+        verdict: &mut Verdict,
+    ) -> Judgement {
         let (rules, at, partition) = (self.rules, event.at, event.partition);
         let tenure = self.tenures.entry(partition).or_default();
         match step {
@@ -319,10 +325,10 @@ impl<'a> Model<'a> {
                 tenure.lost_at = Some(at);
                 // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
                 let may_be_converted = self.history.group.protocols.len() > 1;
-                return ensure(
-                    !rules.is_healthy || may_be_converted,
-                    "lost a partition in a healthy cluster",
-                );
+                if rules.is_healthy && !may_be_converted {
+                    ensure(rules.is_too_distant, "lost a partition in a healthy cluster")?;
+                    verdict.judge(Check::Processors, Some(Excuse::DistantCoordinator), None);
+                }
             }
             WorkStep::Shutdown | WorkStep::Stopping => {
                 self.is_stopping = true;

@@ -196,6 +196,9 @@ impl Service {
             drain_timeout: (self.max_poll_interval() / 3).min(secs(10)) * plan.drain_percent / 100,
             commit_timeout: (self.max_poll_interval() / 6).min(secs(10)),
             is_healthy: !program.sim.plan.has_faults && !is_extreme,
+            // Two commits and three heartbeats can follow each other, with round trips of up to 300 ms.
+            is_too_distant: program.sim.plan.has_distant_links()
+                && self.max_poll_interval() / 2 < ms(5 * 300),
             may_freeze: program.sim.plan.consumers.has(Habit::Freezes),
         };
         program.with_state(|state| state.processor = Some(rules));

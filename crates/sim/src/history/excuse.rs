@@ -38,6 +38,8 @@ pub enum Excuse {
     OldBroker,
     /// The client has a setting at the far end of its range.
     ExtremeSetting,
+    /// A revocation needs several round trips after the drain, and on this link they may take more than half of max.poll.interval.ms.
+    DistantCoordinator,
     /// The run was abandoned because it was too expensive. This is the only excuse for a whole run, and it should stay very rare.
     StepBudget,
 }
