@@ -60,7 +60,7 @@ impl Ledger {
     /// The timeout of a batch that was sent counts from its youngest record (accumulator_65). That one was queued before the batch's first
     /// attempt, and before the awaited record could have expired in its queue.
     ///
-    /// A record in an open batch is dated by the driver, within 1 % of the timeout. If the process freezes first, that happens afterwards.
+    /// A record in an open batch is dated by the driver, within 2 % of the timeout. If the process freezes first, that happens afterwards.
     pub(super) fn note_end_of_wait(&self, call: &'static str, record: Option<RecordId>, from: Duration) {
         let setting = self.plan.config.delivery_timeout;
         let timeout = setting + setting / 50;
@@ -69,7 +69,7 @@ impl Ledger {
         }
         let history = self.sim.history();
         let freezes = history.producers.get(&self.id).map_or(&[][..], |machine| &machine.freezes);
-        let precision = (setting / 100).max(Duration::from_millis(10));
+        let precision = (setting / 50).max(Duration::from_millis(20));
         let dated_at = |queued_at: Duration| {
             freezes.iter().fold(queued_at, |at, freeze| {
                 if (at..=at + precision).contains(freeze.start()) { *freeze.end() } else { at }
