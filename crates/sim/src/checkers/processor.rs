@@ -326,8 +326,8 @@ impl<'a> Model<'a> {
                 // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
                 let may_be_converted = self.history.group.protocols.len() > 1;
                 if rules.is_healthy && !may_be_converted {
-                    ensure(rules.is_too_distant, "lost a partition in a healthy cluster")?;
-                    verdict.judge(Check::Processors, Some(Excuse::DistantCoordinator), None);
+                    ensure(rules.has_short_rebalance_timeout, "lost a partition in a healthy cluster")?;
+                    verdict.judge(Check::Processors, Some(Excuse::ShortRebalanceTimeout), None);
                 }
             }
             WorkStep::Shutdown | WorkStep::Stopping => {

@@ -36,7 +36,7 @@ fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32
         drain_timeout: second * 10,
         commit_timeout: second,
         is_healthy,
-        is_too_distant: false,
+        has_short_rebalance_timeout: false,
         may_freeze: false,
     };
     let mut history = History::default();

@@ -181,6 +181,19 @@ impl Service {
         ms(self.program.settings.number("max.poll.interval.ms").unwrap_or(300_000).unsigned_abs())
     }
 
+    /// Whether max.poll.interval.ms is so short that the member can lose its partitions without any fault.
+    fn has_short_rebalance_timeout(&self) -> bool {
+        let (plan, own) = (&self.program.sim.plan, self.max_poll_interval());
+        // Half of it remains after a drain. Two commits and three heartbeats can follow, with round trips of up to 300 ms.
+        let may_revoke_late = plan.has_distant_links() && own / 2 < ms(5 * 300);
+        // A rebalance can take the longest interval of any member, but JoinGroup times out 5 s after the member's own. A static member
+        // then cannot rule out that it has missed a generation.
+        let mut others =
+            plan.consumers.machines.iter().filter_map(|other| other.settings.number("max.poll.interval.ms"));
+        let may_time_out = others.any(|other| ms(other.unsigned_abs()) >= own + secs(5));
+        may_revoke_late || (may_time_out && self.program.settings.get("group.instance.id").is_some())
+    }
+
     fn configure(self: &Arc<Self>, consumer: GroupConsumer) -> Result<Processor> {
         let Self { program, plan, .. } = &**self;
         let is_extreme = program.with_state(|state| state.is_extreme);
@@ -196,9 +209,7 @@ impl Service {
             drain_timeout: (self.max_poll_interval() / 3).min(secs(10)) * plan.drain_percent / 100,
             commit_timeout: (self.max_poll_interval() / 6).min(secs(10)),
             is_healthy: !program.sim.plan.has_faults && !is_extreme,
-            // Two commits and three heartbeats can follow each other, with round trips of up to 300 ms.
-            is_too_distant: program.sim.plan.has_distant_links()
-                && self.max_poll_interval() / 2 < ms(5 * 300),
+            has_short_rebalance_timeout: self.has_short_rebalance_timeout(),
             may_freeze: program.sim.plan.consumers.has(Habit::Freezes),
         };
         program.with_state(|state| state.processor = Some(rules));

@@ -38,8 +38,8 @@ pub enum Excuse {
     OldBroker,
     /// The client has a setting at the far end of its range.
     ExtremeSetting,
-    /// A revocation needs several round trips after the drain, and on this link they may take more than half of max.poll.interval.ms.
-    DistantCoordinator,
+    /// The member's max.poll.interval.ms is too short for the round trips of its link, or for the rebalances of its group.
+    ShortRebalanceTimeout,
     /// The run was abandoned because it was too expensive. This is the only excuse for a whole run, and it should stay very rare.
     StepBudget,
 }

@@ -32,8 +32,8 @@ pub struct ProcessorRules {
     pub commit_timeout: Duration,
     /// Whether the run has no faults, and the consumer no extreme settings.
     pub is_healthy: bool,
-    /// Whether half of max.poll.interval.ms may be too short for the requests of a revocation.
-    pub is_too_distant: bool,
+    /// Whether a rebalance without faults may take longer than max.poll.interval.ms allows.
+    pub has_short_rebalance_timeout: bool,
     /// Whether its process can freeze, and so miss any deadline.
     pub may_freeze: bool,
 }
