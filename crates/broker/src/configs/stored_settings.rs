@@ -145,7 +145,11 @@ impl StoredSetting {
     /// Returns the message for an invalid value.
     fn check(&self, value: &str) -> Result<(), String> {
         let (name, value) = (self.name, value.trim());
-        if self.allowed == "=" && value != self.default {
+        let is_default = match self.config_type {
+            ConfigType::Boolean => value.eq_ignore_ascii_case(self.default),
+            _ => value == self.default,
+        };
+        if self.allowed == "=" && !is_default {
             return Err(format!("this broker does not support `{name}`: leave it out"));
         }
         self.expectation(value).map_or(Ok(()), |expected| Err(invalid_value(name, value, &expected)))

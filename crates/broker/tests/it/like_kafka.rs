@@ -96,7 +96,11 @@ async fn like_kafka_03_offset_expires_after_the_retention_time_of_its_commit() {
 #[tokio::test]
 async fn like_kafka_04_boolean_of_a_topic_can_have_capitals() {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
-    let settings = [("unclean.leader.election.enable", "True"), ("preallocate", "FALSE")];
+    let settings = [
+        ("unclean.leader.election.enable", "True"),
+        ("preallocate", "FALSE"),
+        ("remote.storage.enable", "False"),
+    ];
     let created = cluster.create_topic_with("t", 1, 1, &settings).await;
     assert!(created.is_ok(), "{created:?}");
 }
