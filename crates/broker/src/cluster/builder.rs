@@ -364,7 +364,9 @@ impl EmbeddedClusterBuilder {
         }
         // All brokers share the limit of this process for open files.
         let listeners = config.listeners.len() * usize::try_from(self.brokers).unwrap_or(1);
-        config.socket.max_connections = config.socket.max_connections.min(max_connections_of(listeners));
+        for limit in [&mut config.socket.max_connections, &mut config.socket.max_broker_connections] {
+            *limit = max_connections_of(listeners).min(*limit);
+        }
         Ok(config)
     }
 }

@@ -269,6 +269,8 @@ settings! {
         pub max_pipelined_requests: usize = 64,
         /// Memory limit for the requests and responses of one connection. A single larger one is allowed.
         pub max_pipelined_bytes: usize = 4 * 1024 * 1024,
+        /// The limit for the listener between brokers, to which `max.connections` does not apply.
+        pub(crate) max_broker_connections: usize = 20_000,
     }
 
     /// Maximum size of a request in bytes.
@@ -286,7 +288,7 @@ settings! {
     /// When requests have waited for a second, the broker closes the connection of a client that has sent nothing for 250 ms, or less than
     /// 8 MiB per second.
     "queued.max.request.bytes" queued_max_request_bytes: usize = 256 * 1024 * 1024, BYTES_OR_UNLIMITED;
-    /// Maximum number of connections of each listener.
+    /// Maximum number of connections of each listener for clients.
     ///
     /// At the limit, a new connection replaces the one that has been idle longest. If none has been idle for a second, the new one waits,
     /// as it always does in Kafka. Kafka's default is no limit.

@@ -355,9 +355,10 @@ impl RequestHandler for KafkaApis {
             Err(reason) => return Box::pin(ready(Err(reason))),
         };
         // Until the controller's first UpdateMetadata, this broker would tell a client that no topic exists, and librdkafka then fails
-        // its records for good. Kafka accepts no connection until then. We hold back requests instead, because the controller's own
-        // must get through on any listener. The controller sends the roles before the metadata, so those have arrived too.
-        if context.session.is_broker || row.is_for_brokers || self.broker.metadata_cache.is_loaded() {
+        // its records for good. Kafka accepts no connection until then. We hold back requests instead, so that a client needs no
+        // reconnect. They cannot keep the controller out, because it has a listener of its own. It sends the roles before the metadata,
+        // so those have arrived too.
+        if context.session.is_broker || self.broker.metadata_cache.is_loaded() {
             return self.serve(row, context, body);
         }
         Box::pin(async move {

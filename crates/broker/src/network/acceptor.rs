@@ -115,9 +115,10 @@ impl SocketServer {
         let of_clients = ClientMemory::new(config.queued_max_request_bytes);
         let mut connections = Vec::new();
         let start = |listener: BoundListener| {
-            // A low limit for clients must not cut the brokers off from each other.
-            let dynamic_limits =
-                if listener.is_for_clients { configs.clone() } else { SharedConfigs::default() };
+            let quotas = match listener.is_for_clients {
+                true => ConnectionQuotas::new(config, configs.clone(), limit),
+                false => ConnectionQuotas::for_brokers(config, limit),
+            };
             // Each listener has its own limit, so that clients cannot block connections from other brokers (KIP-402).
             let shared = Arc::new(ListenerContext {
                 handler: handler.clone(),
@@ -128,7 +129,7 @@ impl SocketServer {
                     true => of_clients.clone(),
                     false => ClientMemory::new(usize::MAX),
                 },
-                quotas: Arc::new(ConnectionQuotas::new(config, dynamic_limits, limit)),
+                quotas: Arc::new(quotas),
                 security: Arc::clone(&listener.security),
                 pending_logins: PendingLogins::new(config.login_timeout),
                 configs: configs.clone(),

@@ -87,6 +87,16 @@ impl ConnectionQuotas {
         }
     }
 
+    /// Creates the limits of the listener between brokers. A low limit for clients must not cut the brokers off from each other, or keep
+    /// the controller's metadata from a broker that is starting.
+    pub(super) fn for_brokers(config: &SocketConfig, descriptor_limit: usize) -> Self {
+        Self {
+            max_connections: config.max_broker_connections,
+            max_connections_per_ip: usize::MAX,
+            ..Self::new(config, SharedConfigs::default(), descriptor_limit)
+        }
+    }
+
     /// Returns the number of open connections, and that of all connections since the start.
     pub(super) fn counts(&self) -> (usize, u64) {
         let connections = self.connections.lock();

@@ -35,9 +35,11 @@ impl SimulatedListener {
         configs: &SharedConfigs,
         gate: &TaskGate,
     ) -> Self {
-        let (memory, dynamic_limits) = match is_for_clients {
-            true => (config.queued_max_request_bytes, configs.clone()),
-            false => (usize::MAX, SharedConfigs::default()),
+        let (memory, quotas) = match is_for_clients {
+            true => {
+                (config.queued_max_request_bytes, ConnectionQuotas::new(config, configs.clone(), usize::MAX))
+            }
+            false => (usize::MAX, ConnectionQuotas::for_brokers(config, usize::MAX)),
         };
         Self {
             name: name.into(),
@@ -46,7 +48,7 @@ impl SimulatedListener {
             configs: configs.clone(),
             gate: gate.clone(),
             request_memory: ClientMemory::new(memory),
-            quotas: Arc::new(ConnectionQuotas::new(config, dynamic_limits, usize::MAX)),
+            quotas: Arc::new(quotas),
             stops: Mutex::default(),
         }
     }

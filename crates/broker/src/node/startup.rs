@@ -139,7 +139,11 @@ pub(crate) fn create_context(
         RuntimeDeps { write_timeout: share.write_timeout, ..deps.with_config(share.state_topic.clone()) };
     let groups = GroupCoordinator::new(deps);
     let pool = || {
-        ConnectionPool::new(connector.clone(), config.inter_broker_listener(), config.socket.max_connections)
+        ConnectionPool::new(
+            connector.clone(),
+            config.inter_broker_listener(),
+            config.socket.max_broker_connections,
+        )
     };
     let transaction_channels =
         TransactionChannels { to_coordinators: pool(), to_leaders: pool(), fence: MarkerFence::default() };

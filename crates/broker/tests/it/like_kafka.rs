@@ -37,6 +37,26 @@ async fn like_kafka_01_restarted_broker_answers_only_when_it_has_the_metadata() 
     assert_eq!((response.brokers.len(), response.topics[0].error_code), (2, ErrorCode::NONE));
 }
 
+#[tokio::test]
+async fn like_kafka_01_clients_that_fill_the_connection_limits_do_not_keep_other_brokers_out() {
+    let builder = EmbeddedCluster::builder().brokers(3).session_timeout(SOON);
+    let cluster =
+        builder.set("max.connections", "1").set("max.connections.per.ip", "1").start().await.unwrap();
+    cluster.kill(2).unwrap();
+    cluster.pause(1).unwrap();
+    cluster.restart(2).await.unwrap();
+    let mut client = connect(&cluster, 2).await;
+    client.send(12, &MetadataRequest { topics: None, ..Default::default() }).await;
+    cluster.resume(1).unwrap();
+    let (_, response) = client.receive::<MetadataResponse>(ApiKey::Metadata, 12).await;
+    assert_eq!(response.brokers.len(), 3);
+
+    // The acknowledgement needs a connection from each of the two followers.
+    cluster.create_topic_with("t", 3, 3, &[("min.insync.replicas", "3")]).await.unwrap();
+    let partition = (0..3).find(|partition| cluster.leader("t", *partition) == Some(2)).unwrap();
+    assert_eq!(client.produce("t", partition, batch(&["a"])).await.error_code, ErrorCode::NONE);
+}
+
 async fn commit(client: &mut Client, partition_index: i32, retention_time_ms: i64) -> ErrorCode {
     let partition =
         OffsetCommitRequestPartition { partition_index, committed_offset: 7, ..Default::default() };
