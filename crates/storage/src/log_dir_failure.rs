@@ -6,7 +6,7 @@
 use std::fmt;
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -25,8 +25,6 @@ pub struct LogDirFailureChannel(Arc<SharedFailure>);
 struct SharedFailure {
     failure: Mutex<Option<String>>,
     listener: OnceLock<Listener>,
-    /// Weak, so that a reader of a file does not keep the directory locked.
-    dir_lock: Option<Weak<dyn FileLock>>,
 }
 
 impl fmt::Debug for LogDirFailureChannel {
@@ -36,20 +34,6 @@ impl fmt::Debug for LogDirFailureChannel {
 }
 
 impl LogDirFailureChannel {
-    pub(crate) fn new(dir_lock: &Arc<dyn FileLock>) -> Self {
-        Self(Arc::new(SharedFailure { dir_lock: Some(Arc::downgrade(dir_lock)), ..Default::default() }))
-    }
-
-    /// Fails if the directory was deleted. Writes to its open files would still succeed, but no restart would find them.
-    pub(crate) fn check_not_deleted(&self) -> io::Result<()> {
-        match self.0.dir_lock.as_ref().and_then(Weak::upgrade) {
-            Some(lock) if lock.is_deleted() => {
-                Err(io::Error::other("the log directory was deleted: restart the broker"))
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// The first failure, if there was one.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
@@ -172,7 +156,6 @@ impl File for WatchedFile {
     }
 
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
-        self.channel.report(&self.path, self.channel.check_not_deleted())?;
         self.channel.report(&self.path, self.inner.write_all_at(parts, offset))
     }
 

@@ -181,9 +181,9 @@ impl LogManager {
             let parent = dir.parent().unwrap_or(dir);
             fs.sync_dir(parent).at(parent)?;
         }
-        let dir_lock = Arc::from(lock_dir(&fs, dir)?);
+        let lock = lock_dir(&fs, dir)?;
         let meta_properties = check_meta_properties(&fs, dir, &options.meta_properties)?;
-        let failures = LogDirFailureChannel::new(&dir_lock);
+        let failures = LogDirFailureChannel::default();
         let watched_fs = failures.watch(Arc::clone(&fs));
         let mut manager = Self {
             topic_ids: Mutex::new(TopicIdJournal::open(Arc::clone(&watched_fs), dir)),
@@ -199,7 +199,7 @@ impl LogManager {
             deleted_logs: Mutex::default(),
             deletion_lock: Mutex::new(()),
             compaction_lock: Mutex::new(()),
-            dir_lock,
+            dir_lock: Arc::from(lock),
         };
         let clean_shutdown = manager.remove_clean_shutdown_file()?;
         manager.clean_shutdown_epoch = clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
@@ -280,7 +280,11 @@ impl LogManager {
     /// # Errors
     /// If it does not work.
     pub fn probe(&self) -> Result<()> {
-        self.failures.check_not_deleted().at(&self.dir)?;
+        // A directory that was emptied or replaced takes new files, but it is no longer the one that this broker has opened.
+        if !self.raw_fs.exists(&self.dir.join(META_PROPERTIES_FILE)) {
+            return Err(std::io::Error::other("the log directory was deleted: restart the broker"))
+                .at(&self.dir);
+        }
         let (fs, path) = (&*self.raw_fs, self.dir.join(PROBE_FILE));
         let file = fs.open(&path, OpenMode::CreateEmpty).at(&path)?;
         let written = file.write_all_at(&mut [IoSlice::new(&[0; PROBE_BYTES])], 0);

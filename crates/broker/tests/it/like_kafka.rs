@@ -190,6 +190,28 @@ async fn like_kafka_08_admin_request_reaches_the_controller_also_during_a_failov
 #[cfg(unix)]
 #[tokio::test]
 async fn like_kafka_10_broker_without_its_data_directory_acknowledges_no_write() {
+    check_writes_fail_after(|dir| std::fs::remove_dir_all(dir)).await;
+}
+
+/// `rm -rf logs/*` leaves the hidden lock file.
+#[cfg(unix)]
+#[tokio::test]
+async fn like_kafka_10_broker_with_an_emptied_log_directory_acknowledges_no_write() {
+    check_writes_fail_after(|dir| {
+        for entry in std::fs::read_dir(dir.join("broker-1/logs"))? {
+            match entry?.path() {
+                path if path.ends_with(".lock") => {}
+                path if path.is_dir() => std::fs::remove_dir_all(path)?,
+                path => std::fs::remove_file(path)?,
+            }
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[cfg(unix)]
+async fn check_writes_fail_after(delete: fn(&std::path::Path) -> std::io::Result<()>) {
     let dir = tempfile::tempdir().unwrap();
     let cluster = EmbeddedCluster::builder()
         .brokers(1)
@@ -204,7 +226,7 @@ async fn like_kafka_10_broker_without_its_data_directory_acknowledges_no_write()
     assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
 
     // The deletion fails if the broker writes a checkpoint meanwhile.
-    eventually(async || std::fs::remove_dir_all(dir.path()).map_err(|error| error.to_string())).await;
+    eventually(async || delete(dir.path()).map_err(|error| error.to_string())).await;
     assert_eq!(client.produce("t", 0, batch(&["b"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
     assert_ne!(commit(&mut client, 0, -1).await, ErrorCode::NONE);
 }

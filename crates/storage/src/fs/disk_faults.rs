@@ -204,10 +204,6 @@ struct SwitchedLock {
 }
 
 impl FileLock for SwitchedLock {
-    fn is_deleted(&self) -> bool {
-        self.inner.is_deleted()
-    }
-
     fn sync_volume(&self) -> io::Result<()> {
         self.faults.before_sync()?;
         self.inner.sync_volume()
@@ -221,6 +217,10 @@ struct SwitchedFile {
 }
 
 impl File for SwitchedFile {
+    fn is_deleted(&self) -> bool {
+        self.inner.is_deleted()
+    }
+
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.inner.read_at(buf, offset)
     }

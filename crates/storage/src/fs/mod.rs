@@ -109,6 +109,11 @@ pub trait File: Debug + Send + Sync {
     /// An error of the operating system.
     fn len(&self) -> io::Result<u64>;
 
+    /// Whether the operating system reports that the file has no name any more.
+    fn is_deleted(&self) -> bool {
+        false
+    }
+
     /// Whether the file is empty.
     ///
     /// # Errors
@@ -120,11 +125,6 @@ pub trait File: Debug + Send + Sync {
 
 /// A lock that is released on drop.
 pub trait FileLock: Debug + Send + Sync {
-    /// Whether another program has deleted the locked file.
-    fn is_deleted(&self) -> bool {
-        false
-    }
-
     /// Makes all files and directories durable that are on the volume of the locked file, also those of other programs (syncfs).
     ///
     /// It is a method of the lock because Linux reports only the write errors since a file was opened.

@@ -249,7 +249,7 @@ impl CachedFiles {
         let mode = if slot.can_write { OpenMode::ReadWrite } else { OpenMode::Read };
         self.cache.open(slot, || self.inner.open(path, mode)).map_err(|error| match error.kind() {
             // The file existed, and its caller still uses it, so this is a disk error and not a wrong path.
-            io::ErrorKind::NotFound => io::Error::other("the file was removed by another process"),
+            io::ErrorKind::NotFound => removed_by_another_process(),
             _ => error,
         })
     }
@@ -278,6 +278,10 @@ impl CachedFiles {
         self.mark_deleted(&slots, &mut states);
         Ok(())
     }
+}
+
+fn removed_by_another_process() -> io::Error {
+    io::Error::other("the file was removed by another process")
 }
 
 fn lock_all(slots: &[Arc<RingSlot>]) -> Vec<RwLockWriteGuard<'_, SlotState>> {
@@ -418,7 +422,14 @@ impl File for CachedFile {
     }
 
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
-        self.handle()?.write_all_at(parts, offset)
+        self.handle()?.write_all_at(parts, offset)?;
+        // After `rm -rf`, a write to an open file still succeeds, but no restart would find it. A file that was removed through this cache
+        // is different: its users may continue.
+        let state = self.slot.state.read();
+        if state.has_name && state.file().is_some_and(|file| file.is_deleted()) {
+            return Err(removed_by_another_process());
+        }
+        Ok(())
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {

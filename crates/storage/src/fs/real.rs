@@ -100,6 +100,10 @@ fn fill(file: &fs::File, len: u64) -> io::Result<()> {
 struct RealFile(fs::File);
 
 impl File for RealFile {
+    fn is_deleted(&self) -> bool {
+        os::is_deleted(&self.0)
+    }
+
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         os::read_at(&self.0, buf, offset)
     }
@@ -142,10 +146,6 @@ impl File for RealFile {
 struct RealLock(fs::File);
 
 impl FileLock for RealLock {
-    fn is_deleted(&self) -> bool {
-        os::is_deleted(&self.0)
-    }
-
     fn sync_volume(&self) -> io::Result<()> {
         os::sync_volume(&self.0)
     }
