@@ -77,23 +77,17 @@ async fn respond(
     rights: Rights,
     deadline: Instant,
 ) -> Result<(Frame, Option<MemoryReservation>), CloseReason> {
-    let refused = |error_code| {
-        let outcome = context.reply(FetchResponse { error_code, ..Default::default() })?;
-        Ok((outcome, None))
-    };
-    // Kafka has no better code for an unknown isolation level. Reading uncommitted records instead would hide the client's mistake.
-    if !(0..=READ_COMMITTED).contains(&request.isolation_level) {
-        let error_code = ErrorCode::UNKNOWN_SERVER_ERROR;
-        let mut response = FetchResponse { error_code, ..error_response(&request, error_code) };
-        response.responses.retain(|_| context.version() < TOPIC_ID_VERSION);
-        return Ok((context.reply(response)?, None));
-    }
     let is_client = *context.session.listener != *context.broker.config.inter_broker_listener();
     if replica_id(&request, &context) >= 0
         && (is_client || rights.authorize(AclOperation::ClusterAction, Resource::Cluster).is_err())
     {
         // A follower's fetch offset advances the high watermark, so clients must not fetch as a follower.
-        return refused(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+        // The partitions have the error too, because the response has no code of its own before version 7.
+        let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+        return Ok((
+            context.reply(FetchResponse { error_code, ..error_response(&request, error_code) })?,
+            None,
+        ));
     }
     let fetch = Arc::new(FetchParams::new(&request, &context, rights));
     let sessions = &context.broker.fetch_sessions;
@@ -102,15 +96,31 @@ async fn respond(
     let begun = FetchContext::begin(sessions, &request, client, fetch.replicas.now(), random_session_id);
     let mut session = match begun {
         Ok(session) => session,
-        Err(error_code) => return refused(error_code),
+        Err(error_code) => {
+            return Ok((context.reply(FetchResponse { error_code, ..Default::default() })?, None));
+        }
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
+    // Kafka checks the isolation level when it has a partition to read, and has no better code for an unknown one. Reading uncommitted
+    // records instead would hide the client's mistake.
+    if !(0..=READ_COMMITTED).contains(&request.isolation_level)
+        && session.partitions.any(|topic, partition| fetch.find(topic, partition).is_ok())
+    {
+        session.finish_without_reading();
+        let error_code = ErrorCode::UNKNOWN_SERVER_ERROR;
+        let mut response = FetchResponse { error_code, ..error_response(&request, error_code) };
+        response.responses.retain(|_| context.version() < TOPIC_ID_VERSION);
+        return Ok((context.reply(response)?, None));
+    }
     // The request may be large, and the wait may take minutes.
     drop(request);
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
     if throttle_time_ms > 0 {
-        let empty =
-            FetchResponse { throttle_time_ms, session_id: session.finish_throttled(), ..Default::default() };
+        let empty = FetchResponse {
+            throttle_time_ms,
+            session_id: session.finish_without_reading(),
+            ..Default::default()
+        };
         return Ok((context.reply(empty)?, None));
     }
     session.partitions.set_rights_version(fetch.rights.version());

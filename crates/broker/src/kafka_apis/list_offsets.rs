@@ -36,12 +36,16 @@ const UNKNOWN: i64 = -1;
 
 /// Call it on a blocking thread: the search for a timestamp may read and decompress a batch.
 fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights) -> ListOffsetsResponse {
+    if !(READ_UNCOMMITTED..=READ_COMMITTED).contains(&request.isolation_level)
+        && request.topics.iter().any(|topic| rights.can_describe_topic(&topic.name))
+    {
+        return error_response(&request, ErrorCode::UNKNOWN_SERVER_ERROR);
+    }
     let reader = match request.isolation_level {
         // Replicas and debugging consumers (−2) read up to the log end offset.
         _ if request.replica_id != CONSUMER => Reader::Replica,
         READ_COMMITTED => Reader::Committed,
-        READ_UNCOMMITTED => Reader::Uncommitted,
-        _ => return error_response(&request, ErrorCode::UNKNOWN_SERVER_ERROR),
+        _ => Reader::Uncommitted,
     };
     // As in Kafka. Otherwise one request could decompress the same batch 100,000 times.
     let repeated = repeated(request.topics.iter().flat_map(|topic| {

@@ -222,6 +222,16 @@ struct RequestAppender {
 
 impl RequestAppender {
     async fn append_all(mut self, rights: &Rights) -> (ProduceResponse, Vec<DelayedProduce>) {
+        if let Err(code) = self.authorize_transaction(rights) {
+            let mut response = error_response(&self.request, code);
+            if let Some(first) =
+                response.responses.iter_mut().find_map(|topic| topic.partition_responses.first_mut())
+            {
+                first.error_message =
+                    Some("A transactional batch needs a transactional id with the right WRITE.".to_owned());
+            }
+            return (response, Vec::new());
+        }
         let topics = std::mem::take(&mut self.request.topic_data);
         if let Some(id) = &self.request.transactional_id {
             let batches =
@@ -235,6 +245,23 @@ impl RequestAppender {
             responses.push(self.append_topic(number, topic, rights).await);
         }
         (ProduceResponse { responses, ..Default::default() }, self.waiting)
+    }
+
+    /// A request with a transactional batch needs a transactional id, and the right to write with it. In any other request, that id has no
+    /// meaning. As in Kafka, this is the first check, and it fails all partitions.
+    fn authorize_transaction(&self, rights: &Rights) -> Result<(), ErrorCode> {
+        let partitions = self.request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+        let is_transactional = |records: &Bytes| {
+            BatchHeader::parse(records).is_ok_and(|header| {
+                header.attributes.is_transactional() && header.size_in_bytes() <= records.len()
+            })
+        };
+        if partitions.flat_map(|data| &data.records).any(is_transactional) {
+            let id = self.request.transactional_id.as_ref();
+            let id = id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
+            rights.authorize(AclOperation::Write, Resource::TransactionalId(id))?;
+        }
+        Ok(())
     }
 
     /// Returns the headers of the batches that the client may write, with their partitions.
@@ -268,6 +295,10 @@ impl RequestAppender {
         for data in topic.partition_data {
             let header = self.witness.as_ref().and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
             let result = match &name {
+                _ if data.records.as_ref().is_some_and(has_impossible_header) => Err(AppendRejection::new(
+                    ErrorCode::CORRUPT_MESSAGE,
+                    "The batch has an invalid length or format.",
+                )),
                 Ok(name) => self.append_partition(*name, topic.topic_id, data.index, data.records).await,
                 // Only the first partition gets the message: copies could make the response 200 times the size of the request.
                 Err(rejection) if partition_responses.is_empty() => Err(rejection.clone()),
@@ -334,9 +365,6 @@ impl RequestAppender {
     }
 
     fn authorize<'a>(&self, rights: &'a Rights, topic: &'a str) -> Result<Authorized<'a>, AppendRejection> {
-        if let Some(id) = &self.request.transactional_id {
-            rights.authorize(AclOperation::Write, Resource::TransactionalId(id)).map_err(ErrorCode::from)?;
-        }
         rights.authorize(AclOperation::Write, Resource::Topic(topic)).map_err(|denied| {
             // The message has the name of the topic, which a client must not learn from its id.
             let knows_name = self.version < TOPIC_ID_VERSION || rights.can_describe_topic(topic);
@@ -364,13 +392,20 @@ impl RequestAppender {
     ) -> Result<(Arc<Partition>, Appended), AppendRejection> {
         let mut records = records.unwrap_or_default();
         let partition = self.find_partition(topic, topic_id, index, &records)?;
+        let header = only_batch_header(&records)?;
         // As in Kafka, bytes after the batch are ignored if they are too few for another one.
-        records.truncate(only_batch_header(&records)?.size_in_bytes());
+        records.truncate(header.size_in_bytes());
+        let check =
+            self.transaction.as_ref().map_or(Ok(None), |batches| batches.check_for(&partition, &records))?;
+        self.check_acks()?;
+        if header.base_offset != 0 {
+            return Err(AppendRejection::new(
+                ErrorCode::INVALID_RECORD,
+                "The base offset of a produced batch must be 0.",
+            ));
+        }
         let append = LeaderAppend {
-            check: self
-                .transaction
-                .as_ref()
-                .map_or(Ok(None), |batches| batches.check_for(&partition, &records))?,
+            check,
             records,
             origin: AppendOrigin::Client,
             led_since: None,
@@ -422,48 +457,48 @@ impl RequestAppender {
             return Err(code.into());
         }
         self.check_first_batch(records)?;
-        if ![NO_ACKS, LEADER_ACKS, ALL_ACKS].contains(&self.request.acks) {
-            return Err(ErrorCode::INVALID_REQUIRED_ACKS.into());
-        }
+
         if is_internal_topic(topic.name()) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION.into());
         }
         if self.broker.faults.intercepts.partitions.get(topic.name(), index).is_leaderless {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
-        Ok(partition?)
+        Ok(partition.or_else(|code| self.check_acks().and(Err(code)))?)
     }
 
-    /// Checks the first batch against the request's version and transactional id (Kafka: `ProduceRequest.validateRecords`).
-    fn check_first_batch(&self, records: &Bytes) -> Result<(), AppendRejection> {
-        let refuse = |code, message: &str| Err(AppendRejection::new(code, message));
-        let header = only_batch_header(records)?;
-        if header.attributes.is_transactional() && self.request.transactional_id.is_none() {
-            return refuse(
-                ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                "A transactional batch needs a transactional id in its request.",
-            );
+    fn check_acks(&self) -> Result<(), ErrorCode> {
+        match self.request.acks {
+            NO_ACKS | LEADER_ACKS | ALL_ACKS => Ok(()),
+            _ => Err(ErrorCode::INVALID_REQUIRED_ACKS),
         }
+    }
+
+    /// Checks the first batch against the request's version (Kafka: `ProduceRequest.validateRecords`).
+    fn check_first_batch(&self, records: &Bytes) -> Result<(), AppendRejection> {
+        let header = only_batch_header(records)?;
+
         if self.version < ZSTD_VERSION && header.attributes.compression() == Ok(Compression::Zstd) {
-            return refuse(
+            return Err(AppendRejection::new(
                 ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
                 "Produce requests before version 7 are not allowed to use ZStandard compression.",
-            );
+            ));
         }
-        if header.base_offset != 0 {
-            return refuse(ErrorCode::INVALID_RECORD, "The base offset of a produced batch must be 0.");
-        }
+
         Ok(())
     }
 }
 
-/// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for damage that a retry can cure: a length
-/// or a format that no batch can have, and later a wrong checksum. A batch that is missing, incomplete or in an old format is INVALID_RECORD.
-fn only_batch_header(records: &Bytes) -> Result<BatchHeader, AppendRejection> {
+/// Whether a batch has a length or a format that no batch can have. Kafka notices that before it looks at the topic.
+fn has_impossible_header(records: &Bytes) -> bool {
     let length = records.get(8..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes);
-    let is_corrupt = length.is_some_and(|length| length < MIN_BATCH_LENGTH)
-        || records.get(16).is_some_and(|magic| *magic > 2);
-    let code = if is_corrupt { ErrorCode::CORRUPT_MESSAGE } else { ErrorCode::INVALID_RECORD };
+    length.is_some_and(|length| length < MIN_BATCH_LENGTH) || records.get(16).is_some_and(|magic| *magic > 2)
+}
+
+/// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for damage that a retry can cure: an
+/// impossible header, or a wrong checksum. A batch that is missing, incomplete or in an old format is INVALID_RECORD.
+fn only_batch_header(records: &Bytes) -> Result<BatchHeader, AppendRejection> {
+    let code = ErrorCode::INVALID_RECORD;
     match BatchHeader::parse(records) {
         Ok(header) if header.size_in_bytes() == records.len() => Ok(header),
         Ok(header) if RecordBatches::new(records.clone()).take(2).count() == 1 => Ok(header),

@@ -118,8 +118,9 @@ impl FetchContext {
             }
         }
         if is_incremental && bytes == 0 && client.follower.is_none() {
-            // A client that has removed its last partition needs no session any more.
+            // A client that has removed its last partition needs no session any more. This request is then one without a session.
             sessions.lock().remove(std::mem::replace(&mut session_id, NO_SESSION));
+            partitions.add_all(request);
         }
         partitions.clock.set(now);
         let fetch = Self { sessions: sessions.clone(), session_id, client, is_incremental, partitions };
@@ -148,8 +149,8 @@ impl FetchContext {
         responses
     }
 
-    /// Ends a request without reading. Returns the session id for the response: a full fetch that is throttled gets no session.
-    pub(crate) fn finish_throttled(self) -> i32 {
+    /// Ends a request without reading. Returns the session id for the response: a full fetch then gets no session.
+    pub(crate) fn finish_without_reading(self) -> i32 {
         if self.is_incremental { self.keep_session() } else { NO_SESSION }
     }
 
@@ -347,15 +348,19 @@ impl CachedPartitions {
         if is_follower {
             self.forget_all(request);
         }
+        self.add_all(request);
+        // A full request has nothing to forget.
+        if !is_follower && ![INITIAL_EPOCH, FINAL_EPOCH].contains(&request.session_epoch) {
+            self.forget_all(request);
+        }
+    }
+
+    fn add_all(&mut self, request: &FetchRequest) {
         for topic in &request.topics {
             let key = Arc::new(TopicKey { name: topic.topic.clone(), id: topic.topic_id });
             for requested in &topic.partitions {
                 self.add(&key, requested);
             }
-        }
-        // A full request has nothing to forget.
-        if !is_follower && ![INITIAL_EPOCH, FINAL_EPOCH].contains(&request.session_epoch) {
-            self.forget_all(request);
         }
     }
 
@@ -437,6 +442,11 @@ impl CachedPartitions {
         for position in 0..self.due.len() {
             self.find(self.due[position], find);
         }
+    }
+
+    /// Whether the condition holds for the topic and the number of any partition, also of an idle one.
+    pub(crate) fn any(&self, condition: impl Fn(&TopicKey, i32) -> bool) -> bool {
+        self.indexes.keys().any(|(topic, partition)| condition(topic, *partition))
     }
 
     /// Looks up a partition. Returns whether it is a different one than at the last lookup.

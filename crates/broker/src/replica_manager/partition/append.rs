@@ -171,6 +171,13 @@ impl Partition {
             );
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
+        // Kafka checks the size of a batch before its content.
+        let (size, limit) =
+            (append.records.len(), usize::try_from(log.config().max_message_bytes).unwrap_or(0));
+        let records =
+            records.map_err(
+                |error| if size > limit { StorageError::MessageTooLarge { size, limit } } else { error },
+            );
         let appended = records.and_then(|records| {
             #[cfg(feature = "simulation")]
             self.report_unknown_sequence(&log, append);

@@ -168,7 +168,13 @@ async fn transactions(table: &mut RightsTable) {
 async fn records(table: &mut RightsTable) {
     let produce = produce(&table.broker, &["t"], 1);
     table.needs(.., produce.clone(), &[on_topic(Write, "t")]).await;
-    let transactional = ProduceRequest { transactional_id: Some("x".into()), ..produce };
+    let mut transactional = ProduceRequest { transactional_id: Some("x".into()), ..produce };
+    table.needs(.., transactional.clone(), &[on_topic(Write, "t")]).await;
+    let mut batch = BatchBuilder::new(Vec::new());
+    batch.append(0, None, None, &[]);
+    let seal =
+        Seal { producer_id: 1, producer_epoch: 0, base_sequence: 0, transactional: true, ..Seal::default() };
+    transactional.topic_data[0].partition_data[0].records = Some(batch.seal(seal).into());
     table.needs(.., transactional, &[on_id(Write), on_topic(Write, "t")]).await;
     table
         .needs(.., message!(InitProducerIdRequest { transactional_id: None }), &[on_cluster(IdempotentWrite)])
