@@ -83,10 +83,9 @@ async fn handle(
     Ok(context.reply_later(async move {
         if let Err(error) = response.receive().await.map(|()| witnessed.record()) {
             let error = commit_error(error, is_from_old_member);
-            // Kafka reports an error of the whole commit instead of OFFSET_METADATA_TOO_LARGE.
-            let of_coordinator = [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE];
+
             for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                if of_coordinator.contains(&partition.error_code) {
+                if is_for_coordinator(partition.error_code) {
                     partition.error_code = error;
                 }
             }
@@ -162,6 +161,12 @@ pub(super) fn accept_offset(
             ErrorCode::NONE
         }
     }
+}
+
+/// Whether an error of the whole commit replaces this result of [`accept_offset`]. Kafka checks the topics first, then the committer, and
+/// the size of the metadata last.
+pub(super) fn is_for_coordinator(result: ErrorCode) -> bool {
+    matches!(result, ErrorCode::NONE | ErrorCode::OFFSET_METADATA_TOO_LARGE)
 }
 
 /// Finds a topic that the client may read, by id if the request has one.

@@ -10,7 +10,7 @@ use milena_protocol::messages::{
 use milena_protocol::records::NO_SEQUENCE;
 use milena_security::acl::AclOperation;
 
-use super::offset_commit::{WitnessedCommit, accept_offset, known_topic};
+use super::offset_commit::{WitnessedCommit, accept_offset, is_for_coordinator, known_topic};
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
@@ -55,11 +55,12 @@ async fn handle(
             result.error_code = accept_offset(context, &known, sent.partition_index, offset, &mut accepted);
         }
     }
-    if !accepted.is_empty()
+    let results = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+    let results = Vec::from_iter(results.filter(|result| is_for_coordinator(result.error_code)));
+    if !results.is_empty()
         && let Err(error) = commit(context, request, accepted).await
     {
-        let results = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-        for result in results.filter(|result| result.error_code.is_ok()) {
+        for result in results {
             result.error_code = commit_error(error, context.version());
         }
     }
@@ -74,9 +75,7 @@ async fn commit(
     if request.group_id.is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
     }
-    if request.producer_id < 0 {
-        return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
-    }
+
     let broker = &context.broker;
     let number =
         broker.groups.runtime().partition_for(&request.group_id).ok_or(ErrorCode::NOT_COORDINATOR)?;
@@ -93,6 +92,11 @@ async fn commit(
         .await
         .pop_first()
         .ok_or(ErrorCode::NOT_COORDINATOR)?;
+    let check = check?;
+    // The coordinator has refused this id already, unless the verification is turned off.
+    if producer.id < 0 {
+        return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    }
     let committer = MemberInGeneration {
         supports_member_epochs: true,
         group_id: request.group_id,
@@ -103,7 +107,7 @@ async fn commit(
     let witnessed = WitnessedCommit::new(context, &committer, &offsets);
     broker
         .groups
-        .commit(committer, offsets, Some(TransactionalWrite::Records(producer, check?)))
+        .commit(committer, offsets, Some(TransactionalWrite::Records(producer, check)))
         .await
         .receive()
         .await

@@ -49,8 +49,11 @@ pub(super) fn commit(
     let added = offsets.iter().filter(|offset| transaction.is_some() || is_new(offset));
     let new_bytes: usize = added.map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
     let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES + reserve;
-    let has_no_member =
-        committer.generation < 0 && committer.member_id.is_empty() && committer.instance_id.is_none();
+    let has_no_epoch = match context.state.consumer(group) {
+        Some(_) => committer.generation == -1,
+        None => committer.generation < 0,
+    };
+    let has_no_member = has_no_epoch && committer.member_id.is_empty() && committer.instance_id.is_none();
     let checked = match context.state.consumer(group) {
         None if context.state.share(group).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         // Producers from before KIP-447 send only the group id.

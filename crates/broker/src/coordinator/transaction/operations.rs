@@ -126,7 +126,8 @@ pub(super) fn add_partitions(
     }
     let mut missing = add.partitions;
     missing.retain(|partition| !current.partitions.contains(partition));
-    if add.mode != AddPartitionsMode::VerifyOnly && !missing.is_empty() {
+    let is_change = !missing.is_empty() || current.status != TransactionStatus::Ongoing;
+    if add.mode != AddPartitionsMode::VerifyOnly && is_change {
         check_memory(context, id, MAX_STATE_BYTES + PARTITION_RESERVE_BYTES)?;
         let mut next =
             TransactionMetadata { is_v2: add.mode == AddPartitionsMode::ByLeader, ..current.clone() };
@@ -194,12 +195,13 @@ fn repeat_end(
     mut metadata: TransactionMetadata,
     end: EndTransaction,
 ) -> Result<ProducerInstance, ErrorCode> {
-    if context.transient.last_producers.get(id) == Some(&ProducerInstance::NONE) {
-        return Err(ErrorCode::PRODUCER_FENCED);
-    }
     if metadata.status.is_committed() != Some(end.commit) {
         return Err(ErrorCode::INVALID_TXN_STATE);
     }
+    if context.transient.last_producers.get(id) == Some(&ProducerInstance::NONE) {
+        return Err(ErrorCode::PRODUCER_FENCED);
+    }
+
     if metadata.status.needs_markers() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }
