@@ -18,6 +18,9 @@ async fn handle(
     context: &RequestContext,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
+    if request.topics.is_empty() {
+        return AlterPartitionReassignmentsResponse::default();
+    }
     if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
         return response;
     }

@@ -250,7 +250,8 @@ impl ConfigTarget {
         let protected = match resource_type {
             TOPIC => Resource::Topic(name),
             GROUP => Resource::Group(name),
-            _ => Resource::Cluster,
+            BROKER | BROKER_LOGGER | CLIENT_METRICS => Resource::Cluster,
+            other => return unknown_type(other),
         };
         rights.authorize(operation, protected)?;
         let id = context.broker.config.node_id;

@@ -30,17 +30,29 @@ async fn handle(
     let mut responses = Vec::new();
     let mut wanted = Vec::new();
     for requested in by_name.chain(by_either) {
-        match selector(context, &requested).and_then(|selector| admit(context, &rights, selector)) {
+        match selector(context, &requested) {
             Ok(selector) => wanted.push((requested, selector)),
             Err(error) => responses.push(to_response(requested, Err(error))),
         }
     }
     reject_repeated(context, &mut wanted, &mut responses);
+    // Kafka's controller looks the topics up before the rights are checked, so a request without time fails first.
+    wanted.retain(|(requested, selector)| {
+        let (name, error) = if request.timeout_ms <= 0 {
+            (None, refuse(ErrorCode::REQUEST_TIMED_OUT, "The timeout must be more than 0."))
+        } else if let Err(error) = admit(context, &rights, selector) {
+            (visible_name(context, &rights, requested.1), Err(error))
+        } else {
+            return true;
+        };
+        responses.push(to_response((name.or(requested.0.clone()), requested.1), error));
+        false
+    });
     let (requested, selectors): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
     let topics =
         each(&requested, |(name, topic_id)| DeleteTopicState { name: name.clone(), topic_id: *topic_id });
     let accepted = DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: request.timeout_ms };
-    if let Some(forwarded) = context.forward_in_time(&accepted, request.timeout_ms, error_response).await {
+    if let Some(forwarded) = context.forward(&accepted, error_response).await {
         responses.extend(forwarded.responses);
     } else {
         let results = context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
@@ -87,14 +99,10 @@ fn reject_repeated(
 }
 
 /// Checks the client's right to delete the topic, and its quota.
-fn admit(
-    context: &RequestContext,
-    rights: &Rights,
-    selector: TopicSelector,
-) -> Result<TopicSelector, ControllerError> {
+fn admit(context: &RequestContext, rights: &Rights, selector: &TopicSelector) -> Result<(), ControllerError> {
     // The saved state, because the controller may know a topic id that the metadata cache does not have yet.
     let state = context.broker.registry.cluster_state();
-    let name = match &selector {
+    let name = match selector {
         TopicSelector::Name(name) => name,
         TopicSelector::Id(id) => match state.topic_by_id(*id) {
             Some((name, _)) if rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_ok() => {
@@ -104,9 +112,20 @@ fn admit(
             None => return refuse(ErrorCode::UNKNOWN_TOPIC_ID, "This server does not host this topic ID."),
         },
     };
+    if !state.topics.contains_key(name) && rights.can_describe_topic(name) {
+        return refuse(
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            "This server does not host this topic-partition.",
+        );
+    }
     rights.authorize(AclOperation::Delete, Resource::Topic(name))?;
-    context.record_mutations(state.topics.get(name).map_or(0, |topic| topic.partitions.len()))?;
-    Ok(selector)
+    context.record_mutations(state.topics.get(name).map_or(0, |topic| topic.partitions.len()))
+}
+
+/// Returns the name of the topic with this id, if the client may describe it.
+fn visible_name(context: &RequestContext, rights: &Rights, id: Uuid) -> Option<String> {
+    let name = context.topic_name(id).ok()?;
+    rights.can_describe_topic(&name).then(|| name.to_string())
 }
 
 fn selector(context: &RequestContext, requested: &NamedTopic) -> Result<TopicSelector, ControllerError> {

@@ -6,6 +6,7 @@ use milena_protocol::messages::{ComponentData, DescribeClientQuotasRequest, Desc
 
 use super::{ApiRow, RequestContext, row};
 use crate::configs::{ClientQuotaEntity, QuotaEntityType, SettingResource, SettingValues};
+use crate::control_plane::controller::{ControllerError, refuse};
 
 pub(super) const API: ApiRow =
     row!(DescribeClientQuotasRequest, 0..=1, blocking, [DescribeConfigs on cluster], error_code);
@@ -16,16 +17,9 @@ const DEFAULT_NAME: i8 = 1;
 const ANY_NAME: i8 = 2;
 
 fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-    // Kafka assumes that a later version knows such a type.
-    let has_unknown_type = |part: &ComponentData| {
-        !part.entity_type.is_empty() && QuotaEntityType::from_name(&part.entity_type).is_none()
-    };
     let (error_code, error_message, entries) = match describe(context, &request) {
         Ok(entries) => (ErrorCode::NONE, None, Some(entries)),
-        Err(message) if request.components.iter().any(has_unknown_type) => {
-            (ErrorCode::UNSUPPORTED_VERSION, Some(message), None)
-        }
-        Err(message) => (ErrorCode::INVALID_REQUEST, Some(message), None),
+        Err(error) => (error.code, Some(error.message), None),
     };
     DescribeClientQuotasResponse { error_code, error_message, entries, ..Default::default() }
 }
@@ -33,17 +27,11 @@ fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> Des
 fn describe(
     context: &RequestContext,
     request: &DescribeClientQuotasRequest,
-) -> Result<Vec<EntryData>, String> {
-    let is_valid = |part: &ComponentData| {
-        matches!((part.match_type, &part.r#match), (EXACT_NAME, Some(_)) | (DEFAULT_NAME | ANY_NAME, None))
-    };
-    if !request.components.iter().all(is_valid) {
-        return Err(
-            "Invalid match type: use 0 with a name, or 1 (default) or 2 (any) without one.".to_owned()
-        );
-    }
+) -> Result<Vec<EntryData>, ControllerError> {
+    request.components.iter().try_for_each(check_component)?;
     let filter =
-        QuotaEntityType::collect(request.components.iter().map(|part| (part.entity_type.as_str(), part)))?;
+        QuotaEntityType::collect(request.components.iter().map(|part| (part.entity_type.as_str(), part)))
+            .or_else(|message| refuse(ErrorCode::INVALID_REQUEST, message))?;
     let matches = |entity: &ClientQuotaEntity| {
         let has_parts = filter.iter().all(|(entity_type, part)| {
             entity.get(entity_type).is_some_and(|name| part.match_type == ANY_NAME || *name == part.r#match)
@@ -56,6 +44,24 @@ fn describe(
         _ => None,
     });
     Ok(entries.collect())
+}
+
+fn check_component(part: &ComponentData) -> Result<(), ControllerError> {
+    if let Err(message) = QuotaEntityType::collect(std::iter::once((part.entity_type.as_str(), ()))) {
+        // Kafka assumes that a later version knows any type that has a name.
+        let is_empty = part.entity_type.is_empty();
+        return refuse(
+            if is_empty { ErrorCode::INVALID_REQUEST } else { ErrorCode::UNSUPPORTED_VERSION },
+            message,
+        );
+    }
+    match (part.match_type, &part.r#match) {
+        (EXACT_NAME, Some(_)) | (DEFAULT_NAME | ANY_NAME, None) => Ok(()),
+        _ => refuse(
+            ErrorCode::INVALID_REQUEST,
+            "Invalid match type: use 0 with a name, or 1 (default) or 2 (any) without one.",
+        ),
+    }
 }
 
 fn to_response(entity: &ClientQuotaEntity, values: &SettingValues) -> EntryData {

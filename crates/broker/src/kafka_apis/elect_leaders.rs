@@ -33,14 +33,17 @@ async fn handle(
     if let Err(denied) = rights.authorize(AclOperation::Alter, Resource::Cluster) {
         return refused(denied.code());
     }
+    if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
+        return ElectLeadersResponse::default();
+    }
+    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
+        return if response.error_code.is_ok() { response } else { refused(response.error_code) };
+    }
     let kind = match request.election_type {
         PREFERRED => ElectionKind::Preferred,
         UNCLEAN => ElectionKind::Unclean,
         _ => return refused(ErrorCode::INVALID_REQUEST),
     };
-    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
-        return if response.error_code.is_ok() { response } else { refused(response.error_code) };
-    }
     let partitions = request.topic_partitions.clone().map(|topics| {
         let named = topics.into_iter().flat_map(|topic| {
             let name = topic.topic;
@@ -53,6 +56,11 @@ async fn handle(
         Err(error) => return refused(error.code),
     };
     let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
+    if request.topic_partitions.is_none() {
+        // As in Kafka, each topic is listed, but without the partitions that needed no election.
+        let cluster = context.broker.registry.cluster_state();
+        topics.extend(cluster.topics.keys().map(|name| (name.clone(), Vec::new())));
+    }
     for ((topic, partition_id), response) in responses {
         let (error_code, error_message) = error_fields(&response);
         topics.entry(topic).or_default().push(PartitionResult { partition_id, error_code, error_message });

@@ -18,13 +18,15 @@ pub(super) const API: ApiRow = row!(FindCoordinatorRequest, 0..=6, waits, [right
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
+/// The first version with the key type of share coordinators.
+const SHARE_VERSION: i16 = 6;
 
 async fn handle(
     context: &RequestContext,
     request: FindCoordinatorRequest,
     rights: Rights,
 ) -> FindCoordinatorResponse {
-    let missing = topic_of(request.key_type)
+    let missing = topic_of(request.key_type, context.version())
         .filter(|topic| context.broker.metadata_cache.load().topic(topic).is_none());
     let keys =
         if context.version() >= 4 { &request.coordinator_keys } else { std::slice::from_ref(&request.key) };
@@ -57,11 +59,11 @@ async fn handle(
     }
 }
 
-fn topic_of(key_type: i8) -> Option<&'static str> {
+fn topic_of(key_type: i8, version: i16) -> Option<&'static str> {
     match key_type {
         GROUP => Some(OFFSETS_TOPIC),
         TRANSACTION => Some(TRANSACTION_STATE_TOPIC),
-        SHARE => Some(SHARE_STATE_TOPIC),
+        SHARE if version >= SHARE_VERSION => Some(SHARE_STATE_TOPIC),
         _ => None,
     }
 }
@@ -83,7 +85,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         error_message: Some(message.to_owned()),
         ..Default::default()
     };
-    let Some(topic) = topic_of(key_type) else {
+    let Some(topic) = topic_of(key_type, context.version()) else {
         return no_coordinator(
             key,
             ErrorCode::INVALID_REQUEST,

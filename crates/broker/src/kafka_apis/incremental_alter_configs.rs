@@ -44,8 +44,11 @@ pub(super) async fn handle(
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
         }
         // As in Kafka, a malformed request is refused before the rights are checked.
-        let changes = changes(resource)?;
-        Ok((ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?, changes))
+        check_form(resource)?;
+        Ok((
+            ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?,
+            changes(resource)?,
+        ))
     };
     let validate_only = request.validate_only;
     let mut results = vec![Ok(()); request.resources.len()];
@@ -174,14 +177,14 @@ fn validate_subscription(values: &SettingValues) -> AlterResult {
     })
 }
 
-fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, ControllerError> {
+fn check_form(resource: &AlterConfigsResource) -> AlterResult {
     if let Some(name) = repeated(resource.configs.iter().map(|config| &config.name)).first() {
         return refuse(
             ErrorCode::INVALID_REQUEST,
             format!("Error due to duplicate config keys: {name} occurs twice."),
         );
     }
-    let mut changes = Vec::new();
+
     for config in &resource.configs {
         if config.value.is_none() && config.config_operation != DELETE {
             return refuse(
@@ -189,6 +192,13 @@ fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, Control
                 format!("Null value not supported for: {}", config.name),
             );
         }
+    }
+    Ok(())
+}
+
+fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, ControllerError> {
+    let mut changes = Vec::new();
+    for config in &resource.configs {
         let op = match config.config_operation {
             SET => ConfigOp::Set,
             DELETE => ConfigOp::Delete,

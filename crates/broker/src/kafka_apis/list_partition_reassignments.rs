@@ -10,7 +10,7 @@ use milena_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ListPartitionReassignmentsTopics,
 };
 
-use super::{ApiRow, RequestContext, row};
+use super::{ApiRow, RequestContext, each, row};
 
 pub(super) const API: ApiRow =
     row!(ListPartitionReassignmentsRequest, 0..=0, waits, [Describe on cluster], error_response);
@@ -54,8 +54,15 @@ fn partitions(topic: &ListPartitionReassignmentsTopics) -> impl Iterator<Item = 
 }
 
 fn error_response(
-    _: &ListPartitionReassignmentsRequest,
+    request: &ListPartitionReassignmentsRequest,
     error_code: ErrorCode,
 ) -> ListPartitionReassignmentsResponse {
-    ListPartitionReassignmentsResponse { error_code, ..Default::default() }
+    let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| OngoingTopicReassignment {
+        name: topic.name.clone(),
+        partitions: each(&topic.partition_indexes, |&partition_index| OngoingPartitionReassignment {
+            partition_index,
+            ..Default::default()
+        }),
+    });
+    ListPartitionReassignmentsResponse { error_code, topics, ..Default::default() }
 }
