@@ -36,7 +36,9 @@ async fn handle(
         };
         return context.reply(response).map(Reply::from);
     }
-    if context.version() < OWN_MEMBER_ID_VERSION && request.member_epoch == 0 && request.member_id.is_empty()
+    if context.version() < OWN_MEMBER_ID_VERSION
+        && matches!(request.member_epoch, 0 | -2)
+        && request.member_id.is_empty()
     {
         request.member_id = random_uuid().to_string();
     }

@@ -69,7 +69,7 @@ async fn handle(
         generation: request.generation_id_or_member_epoch,
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
-    let is_from_old_member = committer.generation >= 0 && !committer.supports_member_epochs;
+
     let witnessed = WitnessedCommit::new(&context, &committer, &accepted);
     if let Some(witness) = context.witness().filter(|_| !committer.member_id.is_empty()) {
         witness.record_member(
@@ -82,7 +82,7 @@ async fn handle(
     let response = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
         if let Err(error) = response.receive().await.map(|()| witnessed.record()) {
-            let error = commit_error(error, is_from_old_member);
+            let error = commit_error(error);
 
             for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 if is_for_coordinator(partition.error_code) {
@@ -127,9 +127,8 @@ impl WitnessedCommit {
     }
 }
 
-fn commit_error(error: ErrorCode, is_from_old_member: bool) -> ErrorCode {
+fn commit_error(error: ErrorCode) -> ErrorCode {
     match error {
-        ErrorCode::GROUP_ID_NOT_FOUND if is_from_old_member => ErrorCode::ILLEGAL_GENERATION,
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
             ErrorCode::INVALID_COMMIT_OFFSET_SIZE
         }

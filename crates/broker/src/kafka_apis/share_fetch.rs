@@ -68,10 +68,7 @@ fn begin(
     if (epoch == OPENING_EPOCH && acknowledged.peek().is_some()) || (request.is_renew_ack && has_limits) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    // Kafka has no better code for an unknown mode.
-    if !(0..=RECORD_LIMIT).contains(&request.share_acquire_mode) {
-        return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
-    }
+
     let mut begun = ShareSessionRequest::begin(
         context,
         rights,
@@ -101,6 +98,10 @@ fn begin(
     {
         context.broker.shares.close_session(&begun.session);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
+    }
+    // Kafka reads the mode after it has updated the session, and has no better code for an unknown one.
+    if !(0..=RECORD_LIMIT).contains(&request.share_acquire_mode) {
+        return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
     }
     Ok(begun)
 }

@@ -8,6 +8,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use milena_security::acl::AclOperation;
 
+use super::share_requests::is_valid_member_id;
 use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::{ShareHeartbeat, share_members};
@@ -26,6 +27,12 @@ async fn handle(
         error_message,
         ..Default::default()
     };
+    if let Err(code) = context.broker.shares.check_enabled() {
+        return failed(code, None);
+    }
+    if !is_valid_member_id(&request.member_id) {
+        return failed(ErrorCode::INVALID_REQUEST, Some("MemberId must have 1 to 36 characters.".to_owned()));
+    }
     for name in request.subscribed_topic_names.iter().flatten() {
         if let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Topic(name)) {
             return failed(denied.code(), Some(denied.to_string()));
@@ -39,7 +46,7 @@ async fn submit(
     request: ShareGroupHeartbeatRequest,
 ) -> Result<ShareGroupHeartbeatResponse, ErrorCode> {
     let (broker, group_id) = (Arc::clone(&context.broker), request.group_id.clone());
-    broker.shares.check_enabled()?;
+
     let client_id = context.head.client_id.clone().unwrap_or_default();
     let heartbeat =
         ShareHeartbeat { request, client_id, client_host: format!("/{}", context.session.address.ip()) };

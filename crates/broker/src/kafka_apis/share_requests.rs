@@ -20,6 +20,10 @@ use crate::replica_manager::Partition;
 /// The length of a UUID with its hyphens.
 const MAX_MEMBER_ID_BYTES: usize = 36;
 
+pub(super) fn is_valid_member_id(id: &str) -> bool {
+    (1..=MAX_MEMBER_ID_BYTES).contains(&id.len())
+}
+
 pub(super) fn check_group(context: &RequestContext, group_id: &str) -> Result<(), ErrorCode> {
     context.broker.shares.check_enabled()?;
     if group_id.is_empty() { Err(ErrorCode::INVALID_GROUP_ID) } else { Ok(()) }
@@ -78,7 +82,7 @@ impl ShareSessionRequest {
     ) -> Result<Self, ErrorCode> {
         let shares = &context.broker.shares;
         shares.check_enabled()?;
-        let key = group_and_member.filter(|(_, member)| (1..=MAX_MEMBER_ID_BYTES).contains(&member.len()));
+        let key = group_and_member.filter(|(_, member)| is_valid_member_id(member));
         let key = key.ok_or(ErrorCode::INVALID_REQUEST)?;
         rights.authorize(AclOperation::Read, Resource::Group(&key.0))?;
         let session = match epoch {
@@ -126,8 +130,9 @@ impl ShareSessionRequest {
         let mut merged = BTreeMap::<_, Vec<B>>::new();
         partitions.for_each(|(key, batches)| merged.entry(key).or_default().push(batches));
         for (key, batches) in merged {
-            let applied = self.find_log(context, key).and_then(|_| {
+            let applied = context.topic_name(key.0).and_then(|_| {
                 let ranges = AcknowledgedRanges::parse(batches.into_iter().flatten(), may_renew)?;
+                self.find_log(context, key)?;
                 self.session.acknowledge(key, &ranges, &self.settings)
             });
             self.acknowledged.insert(key, applied);

@@ -58,7 +58,8 @@ pub(super) fn join(
     new_id: String,
 ) {
     let (config, now, group_id) = (&context.config.broker, context.now, join.group_id.clone());
-    if !join.member_id.is_empty() && !context.transient.classic.contains_key(&group_id) {
+    let is_stored = context.state.groups.get(&group_id).is_some_and(|group| group.consumer.is_none());
+    if !join.member_id.is_empty() && !is_stored && !context.transient.classic.contains_key(&group_id) {
         return context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
     }
     let (group, instance_id) = (group_of(context, &group_id), join.instance_id.clone());
@@ -140,7 +141,7 @@ pub(super) fn leave(
 /// Checks that the sender may commit offsets now.
 ///
 /// # Errors
-/// GROUP_ID_NOT_FOUND for a member of a group that does not exist.
+/// GROUP_ID_NOT_FOUND for a member of a group that does not exist, or ILLEGAL_GENERATION if its version lacks that error.
 pub(super) fn check_commit(
     context: &mut GroupContext<'_>,
     committer: &MemberInGeneration,
@@ -150,7 +151,8 @@ pub(super) fn check_commit(
         // A consumer that assigns partitions to itself can commit before the group exists.
         None if committer.generation < 0 => Ok(()),
         None if context.state.groups.contains_key(&committer.group_id) => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-        None => Err(ErrorCode::GROUP_ID_NOT_FOUND),
+        None if committer.supports_member_epochs => Err(ErrorCode::GROUP_ID_NOT_FOUND),
+        None => Err(ErrorCode::ILLEGAL_GENERATION),
     }
 }
 

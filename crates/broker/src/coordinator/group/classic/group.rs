@@ -484,6 +484,10 @@ impl ClassicGroup {
 
     pub(crate) fn handle_leave(&mut self, leaving: &LeavingMember, now: Instant) -> Result<(), ErrorCode> {
         let mut id = leaving.member_id.clone();
+        if self.pending.remove(&id).is_some() {
+            self.begin_generation_if_complete(now);
+            return Ok(());
+        }
         if let Some(instance) = &leaving.instance_id {
             match self.instances.get(instance) {
                 None => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
@@ -491,10 +495,7 @@ impl ClassicGroup {
                 Some(_) => return Err(ErrorCode::FENCED_INSTANCE_ID),
             }
         }
-        if self.pending.remove(&id).is_some() {
-            self.begin_generation_if_complete(now);
-            return Ok(());
-        }
+
         if !self.members.contains_key(&id) {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
@@ -628,9 +629,11 @@ impl ClassicGroup {
             self.protocol_type = Some(join.protocol_type.clone());
         }
         let member_id = join.member_id.clone();
-        let mut member = Member::new(join, &self.memory, now);
-        member.joining = Some(to);
         let before = self.members.remove(&member_id);
+        // A member stays static even if it joins again without its instance id. Otherwise `instances` would keep it after its removal.
+        let instance_id = before.as_ref().map_or(&join.instance_id, |before| &before.instance_id).clone();
+        let mut member = Member::new(JoinGroup { instance_id, ..join }, &self.memory, now);
+        member.joining = Some(to);
         let is_new = before.is_none();
         if let Some(before) = before {
             // A retry replaces the request that it repeats.

@@ -341,7 +341,7 @@ pub(super) fn try_downgrade(context: &mut GroupContext<'_>, group_id: &str, chan
         return false;
     }
     let Some(stored) = context.state.consumer(group_id) else { return false };
-    let Some(record) = classic_record(context, changed) else { return false };
+    let Some(record) = classic_record(context, changed, stored.epoch()) else { return false };
     replace_group(context, group_id, stored, record);
     let group_id = group_id.to_owned();
     context.after_write(move |context, outcome| {
@@ -390,7 +390,11 @@ fn empty_record(context: &GroupContext<'_>) -> GroupMetadataValue {
 }
 
 /// Returns the group as a classic one. It has no leader, so it begins with a rebalance, also on the next coordinator.
-fn classic_record(context: &GroupContext<'_>, group: &ConsumerGroup) -> Option<GroupMetadataValue> {
+fn classic_record(
+    context: &GroupContext<'_>,
+    group: &ConsumerGroup,
+    generation: i32,
+) -> Option<GroupMetadataValue> {
     let candidates = &group.members.values().next()?.classic_member_metadata.as_ref()?.supported_protocols;
     let is_common =
         |name: &&String| group.members.values().all(|member| find_protocol(member, name).is_some());
@@ -409,8 +413,7 @@ fn classic_record(context: &GroupContext<'_>, group: &ConsumerGroup) -> Option<G
         })
     });
     Some(GroupMetadataValue {
-        // With any other number, all members would get ILLEGAL_GENERATION and could not commit before they join again.
-        generation: group.members.keys().map(|id| group.current(id).epoch).max()?,
+        generation,
         protocol: Some(protocol.clone()),
         members: members.collect::<Option<_>>()?,
         ..empty_record(context)

@@ -99,9 +99,15 @@ fn update_member(
     let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
     let member = if request.member_epoch == JOIN_EPOCH {
         take_over_instance(draft, request)?;
-        let unset =
-            ConsumerMember { instance_id: None, rack_id: None, server_assignor: None, ..Default::default() };
-        merge_fields(&unset, heartbeat)
+        // A member that joins again states its whole subscription. As in Kafka, it keeps any other field that it leaves out.
+        let before = draft.group.members.get(id);
+        let kept = ConsumerMember {
+            instance_id: before.and_then(|before| before.instance_id.clone()),
+            rack_id: before.and_then(|before| before.rack_id.clone()),
+            server_assignor: before.and_then(|before| before.server_assignor.clone()),
+            ..Default::default()
+        };
+        merge_fields(&kept, heartbeat)
     } else {
         let before = find_member(&draft.group, id, request.instance_id.as_deref())?;
         let owned = OwnedPartitions(request.topic_partitions.as_deref());

@@ -105,7 +105,7 @@ pub(super) fn begin_initialization(
     Some(plan.begin(context, draft.id))
 }
 
-/// Begins to set start offsets. Creates the group if it does not exist. Skips unknown partitions.
+/// Begins to set start offsets. Creates the group if it does not exist, but one of the topics does. Skips unknown partitions.
 pub(crate) fn begin_alter(
     context: &mut GroupContext<'_>,
     group_id: &str,
@@ -126,7 +126,9 @@ pub(crate) fn begin_alter(
             plan.change.start_offsets.insert((topic.id, altered.partition_index), altered.start_offset);
         }
     }
-    draft.write(context);
+    if topics.iter().any(|topic| context.cluster.topics.contains_key(&topic.topic_name)) {
+        draft.write(context);
+    }
     Ok(plan.begin(context, group_id))
 }
 
