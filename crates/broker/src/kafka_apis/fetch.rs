@@ -3,7 +3,7 @@
 //! The readable records:
 //! - Consumers read up to the high watermark, followers up to the log end offset. The offsets in followers' fetches advance the high
 //!   watermark.
-//! - A consumer that sends its rack (from version 11) may read from followers (KIP-392), and is sent to one if `replica.selector.class`
+//! - From version 11, a consumer may read from followers (KIP-392). It is sent to one if it has a rack, and `replica.selector.class`
 //!   says so.
 //! - With `read_committed`, consumers read up to the last stable offset, and get the aborted transactions among the records.
 //!
@@ -51,6 +51,8 @@ pub(super) const FETCH_MAX_BYTES: usize = 55 * 1024 * 1024;
 const SMALL_READ_BYTES: u64 = 128 * 1024;
 /// Upper limit for `max_wait_ms`. Clients use 500 ms; a request with years must not occupy the broker for that long.
 pub(super) const MAX_WAIT: Duration = Duration::from_mins(5);
+/// The first version with which a consumer may read from a follower (KIP-392).
+const FOLLOWER_READ_VERSION: i16 = 11;
 const TOPIC_ID_VERSION: i16 = 13;
 const READ_COMMITTED: i8 = 1;
 /// The first version with `replica_state`: replica id and broker epoch (KIP-903).
@@ -179,7 +181,8 @@ struct FetchParams {
     follower: Option<(i32, i64)>,
     /// A tool that compares replicas. It reads up to the log end offset of any replica (`FetchRequest.DEBUGGING_CONSUMER_ID`).
     is_debugging_consumer: bool,
-    /// The consumer's rack, if it sends one: it may then read from followers.
+    may_read_from_follower: bool,
+    /// The consumer's rack, if it sends one.
     rack: Option<String>,
     broker: Arc<BrokerContext>,
     /// The listener that the request arrived on.
@@ -226,6 +229,8 @@ impl FetchParams {
             read_committed: request.isolation_level == READ_COMMITTED,
             follower: (replica_id >= 0).then_some((replica_id, request.replica_state.replica_epoch)),
             is_debugging_consumer: replica_id == DEBUGGING_CONSUMER,
+            may_read_from_follower: replica_id == DEBUGGING_CONSUMER
+                || (replica_id < 0 && context.version() >= FOLLOWER_READ_VERSION),
             rack: (replica_id < 0 && !request.rack_id.is_empty()).then(|| request.rack_id.clone()),
             broker: context.broker.clone(),
             listener: context.session.listener.clone(),
@@ -416,9 +421,7 @@ impl FetchParams {
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE)
             }
             role if mocked.read_replica == Some(self.broker.config.node_id) => role,
-            Ok(Role::Follower(_)) if self.rack.is_none() && !self.is_debugging_consumer => {
-                Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-            }
+            Ok(Role::Follower(_)) if !self.may_read_from_follower => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             role => role,
         };
         let role = match role {

@@ -148,10 +148,20 @@ impl Client {
     }
 
     async fn fetch_from(&mut self, rack: &str, offset: i64, max_wait_ms: i32) -> FetchResponse {
+        self.fetch_in_epoch(-1, rack, offset, max_wait_ms).await
+    }
+
+    async fn fetch_in_epoch(
+        &mut self,
+        epoch: i32,
+        rack: &str,
+        offset: i64,
+        max_wait_ms: i32,
+    ) -> FetchResponse {
         let partition = FetchPartition {
             fetch_offset: offset,
             partition_max_bytes: 1024 * 1024,
-            current_leader_epoch: -1,
+            current_leader_epoch: epoch,
             ..Default::default()
         };
         let topic = FetchTopic { topic_id: TOPIC, partitions: vec![partition], ..Default::default() };
@@ -297,7 +307,7 @@ async fn replication_27_consumer_reads_from_the_follower_in_its_rack() {
     assert_eq!(preferred(&mut client, "rack-4").await, (-1, true));
 
     let mut client = trio.client(2).await;
-    assert_eq!(client.fetch(0, 0).await.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(client.fetch(0, 0).await.error_code, ErrorCode::NONE, "a consumer without a rack");
     // The follower gets the high watermark with its next fetch, and wakes the waiting consumer.
     let response = client.fetch_from("rack-2", 0, 60_000).await;
     let data = &response.responses[0].partitions[0];
@@ -311,18 +321,21 @@ async fn replication_28_waiting_requests_get_the_new_leader() {
     trio.elect(1, &IDS, &[1]).await;
     let (mut producer, mut consumer) = (trio.client(1).await, trio.client(1).await);
     let partition = trio.brokers[&1].context().replica_manager.partition("t", 0).unwrap();
-    let (produced, fetched, ()) =
-        tokio::join!(producer.produce_for(batch("lost"), -1, 60_000), consumer.fetch_for(0, 60_000), async {
+    let (produced, fetched, ()) = tokio::join!(
+        producer.produce_for(batch("lost"), -1, 60_000),
+        consumer.fetch_in_epoch(1, "", 0, 60_000),
+        async {
             appended(&partition).await;
             trio.elect(2, &IDS, &IDS).await;
-        });
+        }
+    );
     let response = &produced.responses[0].partition_responses[0];
     assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!((response.current_leader.leader_id, response.current_leader.leader_epoch), (2, 2));
     let port = i32::from(trio.brokers[&2].address().port());
     assert_eq!((produced.node_endpoints[0].node_id, produced.node_endpoints[0].port), (2, port));
     let response = &fetched.responses[0].partitions[0];
-    assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(response.error_code, ErrorCode::FENCED_LEADER_EPOCH);
     assert_eq!((response.current_leader.leader_id, fetched.node_endpoints[0].port), (2, port));
 }
 
