@@ -1,5 +1,6 @@
 //! Finds the differences between two transcripts, and looks them up in `differences.txt`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail};
@@ -7,6 +8,10 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::transcript::{Step, Transcript, read_entries};
+
+/// The fields that name a topic, a partition, a group or another resource.
+const KEYS: [&str; 8] =
+    ["name", "topic", "topic_name", "resource_name", "group_id", "index", "partition", "partition_index"];
 
 /// A response of the embedded cluster that is not Kafka's.
 #[derive(Debug, Clone)]
@@ -33,7 +38,7 @@ struct KnownDifference {
     kinds: Vec<Regex>,
     /// Each must match the request.
     when: Vec<Regex>,
-    /// Each must match the request or an earlier one.
+    /// Each must match a request that was sent before the response.
     after: Vec<Regex>,
 }
 
@@ -62,7 +67,13 @@ impl KnownDifferences {
     /// Returns the differences up to the first one in error codes. After that one, the two clusters are in different states.
     pub fn compare(&self, kafka: &Transcript, milena: &Transcript) -> Vec<Difference> {
         let (steps, mut differences) = (&kafka.conversation.steps, Vec::new());
-        for (step, (expected, response)) in kafka.responses.iter().zip(&milena.responses).enumerate() {
+        // A waiting JoinGroup or SyncGroup gets its response through a later request, which is then the cause of a difference. So responses
+        // are compared in the order in which the first cluster has given them, and a request comes before those that it has released.
+        let answered_at = |step| answered_at(kafka, step).min(answered_at(milena, step));
+        let mut order = Vec::from_iter(0..steps.len());
+        order.sort_by_key(|&step| (answered_at(step), Reverse(step)));
+        for step in order {
+            let (expected, response) = (&kafka.responses[step], &milena.responses[step]);
             let (api, mut kinds) = (steps[step].api.name(), BTreeSet::new());
             let (theirs, ours) = (error_codes(expected, ""), error_codes(response, ""));
             let is_in_error_codes = theirs != ours;
@@ -72,7 +83,10 @@ impl KnownDifferences {
                 find_different_fields(expected, response, api, &mut kinds);
             }
             for kind in kinds {
-                let listed = self.0.iter().find(|known| known.matches(&kind, &steps[..=step]));
+                let listed = self
+                    .0
+                    .iter()
+                    .find(|known| known.matches(&kind, &steps[step], &steps[..=answered_at(step)]));
                 let listed_as = listed.map(|known| known.name.clone());
                 differences.push(Difference {
                     step,
@@ -91,36 +105,47 @@ impl KnownDifferences {
 }
 
 impl KnownDifference {
-    fn matches(&self, kind: &str, steps: &[Step]) -> bool {
-        let is_in = |steps: &[Step], pattern: &Regex| {
-            steps.iter().any(|step| {
-                pattern.is_match(&format!(
-                    "{step}{}",
-                    if repeats_an_entry(&step.request) { " REPEATS" } else { "" }
-                ))
-            })
-        };
+    fn matches(&self, kind: &str, step: &Step, sent: &[Step]) -> bool {
+        let text = |step: &Step| format!("{step}{}", repetitions("", &step.request));
         self.kinds.iter().any(|pattern| pattern.is_match(kind))
-            && self.when.iter().all(|pattern| is_in(&steps[steps.len() - 1..], pattern))
-            && self.after.iter().all(|pattern| is_in(steps, pattern))
+            && self.when.iter().all(|pattern| pattern.is_match(&text(step)))
+            && self.after.iter().all(|pattern| sent.iter().any(|step| pattern.is_match(&text(step))))
     }
 }
 
-/// No regular expression can find this.
-fn repeats_an_entry(value: &Value) -> bool {
+/// Returns the index of the last request that was sent before this one had its response.
+fn answered_at(transcript: &Transcript, step: usize) -> usize {
+    let response = &transcript.responses[step];
+    if response["error_code"] == "NO_RESPONSE" {
+        return transcript.responses.len() - 1;
+    }
+    step + response["requests_later"].as_u64().unwrap_or(0) as usize
+}
+
+/// Returns ` REPEATS:FIELD` for each list that has two entries for the same thing. No regular expression can find this.
+fn repetitions(field: &str, value: &Value) -> String {
     match value {
         Value::Array(items) => {
-            (items.len() > 1 && items[0] == items[1]) || items.iter().any(repeats_an_entry)
+            let repeats = matches!(&items[..], [one, other, ..] if identity(one) == identity(other));
+            let own = if repeats { format!(" REPEATS:{field}") } else { String::new() };
+            own + &String::from_iter(items.iter().map(|item| repetitions(field, item)))
         }
-        Value::Object(fields) => fields.values().any(repeats_an_entry),
-        _ => false,
+        Value::Object(fields) => fields.iter().map(|(name, value)| repetitions(name, value)).collect(),
+        _ => String::new(),
     }
+}
+
+/// Returns the values that say what an entry of a request is for.
+fn identity(entry: &Value) -> Vec<&Value> {
+    if !entry.is_object() {
+        return vec![entry];
+    }
+    let keys = KEYS.iter().chain(&["topic_id", "entity", "entity_type", "resource_type", "member_id"]);
+    keys.filter_map(|key| entry.get(key)).collect()
 }
 
 /// Returns the errors of a response, each with its place: the path of its field, and the topic, partition or group that it is for.
 fn error_codes<'a>(value: &'a Value, place: &str) -> BTreeSet<(String, &'a str)> {
-    const KEYS: [&str; 8] =
-        ["name", "topic", "topic_name", "resource_name", "group_id", "index", "partition", "partition_index"];
     match value {
         Value::Array(items) => items.iter().flat_map(|item| error_codes(item, place)).collect(),
         Value::Object(fields) => {
