@@ -2,6 +2,8 @@
 //!
 //! Lists the idempotent and transactional producers of partitions. Followers answer too, like in Kafka.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_producers_response::{
     PartitionResponse, ProducerState, TopicResponse,
@@ -9,7 +11,7 @@ use milena_protocol::messages::describe_producers_response::{
 use milena_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use milena_security::acl::AclOperation;
 
-use super::{ApiRow, RequestContext, distinct, each, row};
+use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::validate_topic_name;
 
@@ -21,11 +23,13 @@ fn handle(
     mut request: DescribeProducersRequest,
     rights: Rights,
 ) -> DescribeProducersResponse {
-    request.topics = distinct(request.topics, |topic| topic.name.clone()).collect();
+    // Each partition is described once, so that a short request cannot get a huge response.
+    let mut seen = BTreeMap::<_, BTreeSet<_>>::new();
     for topic in &mut request.topics {
-        topic.partition_indexes.sort_unstable();
-        topic.partition_indexes.dedup();
+        let seen = seen.entry(topic.name.clone()).or_default();
+        topic.partition_indexes.retain(|number| seen.insert(*number));
     }
+
     response(&request, |topic, number| {
         validate_topic_name(topic).map_err(|_| ErrorCode::INVALID_TOPIC_EXCEPTION)?;
         let partition = context
