@@ -31,7 +31,13 @@ pub(super) const API: ApiRow = row!(MetadataRequest, 0..=13, waits, [rights], er
 /// Limit for automatically created topics in one request. A name costs the client nothing, but a topic costs the controller work.
 const MAX_AUTO_CREATED: usize = 1_000;
 
-async fn handle(context: &RequestContext, request: MetadataRequest, rights: Rights) -> MetadataResponse {
+async fn handle(context: &RequestContext, mut request: MetadataRequest, rights: Rights) -> MetadataResponse {
+    // Kafka ignores the names in a request that also has ids.
+    if let Some(topics) = &mut request.topics
+        && topics.iter().any(|topic| !topic.topic_id.is_zero())
+    {
+        topics.retain(|topic| !topic.topic_id.is_zero());
+    }
     // The snapshot is from before the creation, so that a client which does not ask again fails here as it does on Kafka.
     let snapshot = context.broker.metadata_cache.snapshot();
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
