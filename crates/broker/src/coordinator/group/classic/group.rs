@@ -652,7 +652,9 @@ impl ClassicGroup {
                 }
                 self.begin_generation_if_complete(now);
             }
-            ClassicGroupState::Empty if !delay.is_zero() => {
+            // The first rebalance waits only for its delay, and not for clients that have got a member id without using it.
+            ClassicGroupState::Empty if delay.is_zero() => self.begin_generation(now),
+            ClassicGroupState::Empty => {
                 let latest = now + self.rebalance_timeout().max(delay);
                 let initial = Some(InitialRebalance { delay, latest, has_newcomers: false });
                 self.state = ClassicGroupState::PreparingRebalance { until: now + delay, initial };
