@@ -38,8 +38,9 @@ pub(crate) fn join(
     join: &JoinGroup,
     new_id: String,
 ) -> Result<JoinResult, ErrorCode> {
-    let converted = convert_member(context.cluster, join).filter(|_| has_common_protocol(group, join));
-    let (member, owned) = converted.ok_or(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)?;
+    if !has_common_protocol(group, join) {
+        return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    }
     let is_new = join.member_id.is_empty();
     let id = if is_new { new_id } else { join.member_id.clone() };
     let mut draft = GroupDraft::of(&join.group_id, group);
@@ -53,6 +54,8 @@ pub(crate) fn join(
         }
         instance => _ = find_member(group, &id, instance)?,
     }
+    let (member, owned) =
+        convert_member(context.cluster, join).ok_or(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)?;
     draft.set_member(context, &id, member)?;
     draft.update_target(context);
     draft.reconcile(context, &id, OwnedPartitions(Some(&owned)));
