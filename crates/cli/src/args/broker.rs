@@ -50,7 +50,7 @@ pub(crate) struct BrokerArgs {
     #[arg(long)]
     pub(crate) memory: bool,
     /// For tests in any language: take requests as JSON lines on standard input, respond on standard output, and end when the input ends.
-    /// The system chooses the ports, unless --port is given. See "The control protocol" in the book
+    /// The system chooses the ports, unless --port or `listeners` names them. See "The control protocol" in the book
     #[arg(long)]
     pub(crate) stdio: bool,
     /// Create this topic, unless it exists, before the address is printed. May be repeated [defaults: num.partitions and
@@ -64,7 +64,7 @@ pub(crate) struct BrokerArgs {
     pub(crate) secured: bool,
     /// The port to listen on. With several brokers: the first port. With `listeners`: the port of the first listener. 0 lets the system
     /// choose all ports [default: 9092]
-    #[arg(short, long, value_name = "PORT", default_value_if("stdio", "true", "0"))]
+    #[arg(short, long, value_name = "PORT")]
     pub(crate) port: Option<u16>,
     /// The address to listen on, such as 0.0.0.0 or ::1. With `listeners`: the address of all listeners [default: 127.0.0.1]
     #[arg(long, value_name = "HOST", value_parser = host)]

@@ -50,7 +50,8 @@ impl BrokerSetup {
         let mut merged = read_kafkas_settings(args).map_err(|error| usage_error(in_one_line(&error)))?;
         merged.extend(args.properties.iter().map(|setting| (setting.key.clone(), setting.clone())));
         let host = args.host.as_deref().unwrap_or(DEFAULT_HOST);
-        let first = resolve(host, args.port.unwrap_or(DEFAULT_PORT)).await?;
+        let default_port = if args.stdio { 0 } else { DEFAULT_PORT };
+        let first = resolve(host, args.port.unwrap_or(default_port)).await?;
         let addresses = ListenerOptions {
             first,
             advertised_host: args.advertised_host(first),
