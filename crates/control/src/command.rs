@@ -209,6 +209,12 @@ pub enum Command {
         /// The id of the broker [default: all brokers]
         broker: Option<i32>,
     },
+    /// Marks the start of a test on a shared cluster. The faults that are active now outlast the test.
+    #[command(skip)]
+    BeginTest {},
+    /// Ends the faults and scenarios that the test has started, and waits until the cluster has recovered.
+    #[command(skip)]
+    EndTest {},
     /// Creates a topic, and waits until its partitions have leaders.
     #[command(skip)]
     CreateTopic {
@@ -221,6 +227,12 @@ pub enum Command {
         /// Settings such as min.insync.replicas.
         #[serde(default)]
         settings: BTreeMap<String, String>,
+    },
+    /// Deletes a topic with its records, and waits until the brokers have forgotten it.
+    #[command(skip)]
+    DeleteTopic {
+        /// Its name.
+        topic: String,
     },
     /// Returns the leader and the in-sync replicas of each partition.
     #[command(skip)]

@@ -33,7 +33,7 @@ use self::runtime::ClusterRuntime;
 use self::scenario::Plays;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 use self::service::RunningService;
-use crate::control_plane::controller::{Controller, CreateTopic};
+use crate::control_plane::controller::{Controller, ControllerError, CreateTopic, TopicSelector};
 use crate::control_plane::registry::{
     CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryStore, SINGLE_BROKER_REGISTRY_FILE,
 };
@@ -387,20 +387,12 @@ impl EmbeddedCluster {
     }
 
     async fn create(&self, topic: CreateTopic) -> Result<(), ClusterError> {
-        let (name, until) = (&topic.name, Instant::now() + WAIT_TIMEOUT);
-        loop {
-            let what = "a controller that knows which brokers are down, paused or in a black hole";
-            self.wait(what, |cluster| cluster.up_to_date_controller().is_some()).await?;
-            let Some(controller) = self.up_to_date_controller() else { continue };
-            match controller.create_topics(vec![topic.clone()], false, WAIT_TIMEOUT).await.pop() {
-                // The controller resigned in the meantime. Wait for the next one.
-                Some(Err(error)) if error.code == ErrorCode::NOT_CONTROLLER && Instant::now() < until => {}
-                Some(Err(error)) => {
-                    return Err(ClusterError::Refused { code: error.code, message: error.message });
-                }
-                Some(Ok(_)) | None => break,
-            }
-        }
+        let name = &topic.name;
+        self.ask_controller(|controller| {
+            let topics = vec![topic.clone()];
+            async move { controller.create_topics(topics, false, WAIT_TIMEOUT).await }
+        })
+        .await?;
         // The controller waits for its requests to other brokers. But it, or a leader, may have died meanwhile.
         let served = self.wait("", |cluster| cluster.is_ready(name)).await;
         served.map_err(|error| match error {
@@ -409,6 +401,54 @@ impl EmbeddedCluster {
                 ClusterError::TimedOut { what, waited }
             }
             error => error,
+        })
+    }
+
+    /// Deletes a topic with its records. When this returns, the running brokers have forgotten it, and its name can be used again.
+    ///
+    /// # Errors
+    /// [`ClusterError::Refused`] if the topic does not exist, and [`ClusterError::TimedOut`] if there is no controller.
+    pub async fn delete_topic(&self, name: &str) -> Result<(), ClusterError> {
+        let deleted = self.ask_controller(|controller| async move {
+            controller.delete_topics(vec![TopicSelector::Name(name.to_owned())], WAIT_TIMEOUT).await
+        });
+        self.runtime.run(deleted).await
+    }
+
+    /// Gives the controller a request about one topic, and repeats it if the controller changes.
+    async fn ask_controller<T, F>(&self, request: impl Fn(Arc<Controller>) -> F) -> Result<(), ClusterError>
+    where
+        F: Future<Output = Vec<Result<T, ControllerError>>>,
+    {
+        let until = Instant::now() + WAIT_TIMEOUT;
+        loop {
+            let what = "a controller that knows which brokers are down, paused or in a black hole";
+            self.wait(what, |cluster| cluster.up_to_date_controller().is_some()).await?;
+            let Some(controller) = self.up_to_date_controller() else { continue };
+            match request(controller).await.pop() {
+                // The controller resigned in the meantime. Wait for the next one.
+                Some(Err(error)) if error.code == ErrorCode::NOT_CONTROLLER && Instant::now() < until => {}
+                Some(Err(error)) => {
+                    return Err(ClusterError::Refused { code: error.code, message: error.message });
+                }
+                Some(Ok(_)) | None => return Ok(()),
+            }
+        }
+    }
+
+    /// Whether the cluster has recovered from its faults: all brokers work and know each other, and every partition has a leader and all
+    /// of its replicas in sync. Pass it to [`wait`](Self::wait) before the next test uses a shared cluster.
+    pub fn is_recovered(&self) -> bool {
+        let works = |broker: &BrokerStatus| {
+            broker.state == BrokerState::Running && !broker.is_in_black_hole && !broker.has_failed_disk
+        };
+        if !self.status().iter().all(works) || !self.all_brokers_known() {
+            return false;
+        }
+        self.registry.cluster_state().topics.iter().all(|(name, topic)| {
+            let is_in_sync =
+                topic.partitions.iter().all(|partition| partition.isr.len() == partition.replicas.len());
+            is_in_sync && self.is_ready(name)
         })
     }
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use milena_broker::{ClusterError, EmbeddedCluster, FsyncPolicy, Scenario};
+use milena_broker::{BrokerState, ClusterError, EmbeddedCluster, FsyncPolicy, Scenario};
 use milena_control::{
     BegunFault, ClusterStatus, Command, ControlError, ControlErrorKind, ReportedBroker, ReportedClient,
     ReportedPartition, WatchedCluster,
@@ -71,11 +71,21 @@ impl Executor {
                 }
                 self.journal.lock().check_room()?;
                 cluster.reset_client_silences();
-                let handle = self.journal.lock().begin(command.clone(), None, now_ms(), None);
-                let played = play.await;
+                let (handle, mut cancelled) = self.journal.lock().begin_scenario(command.clone());
+                let played = tokio::select! {
+                    played = play => played.map_err(control_error),
+                    _ = cancelled.changed() => {
+                        Err(ControlError::new(ControlErrorKind::Cancelled, "the test has ended before its scenario"))
+                    }
+                };
                 self.journal.lock().mark_ended(handle);
-                Ok(json!(played.map_err(control_error)?))
+                Ok(json!(played?))
             }
+            Command::BeginTest {} => {
+                self.journal.lock().begin_test();
+                Ok(json!({}))
+            }
+            Command::EndTest {} => self.end_test(cluster).await.map(|()| json!({})),
             Command::Report { expect_keys, exactly_once, max_stall_ms } => {
                 report(cluster, &expect_keys, exactly_once, max_stall_ms).await
             }
@@ -130,6 +140,46 @@ impl Executor {
     async fn end_fault(&self, handle: u64) -> Result<(), ControlError> {
         let Some(remedy) = self.journal.lock().end(handle)? else { return self.restart_due_brokers().await };
         self.remedy(&*self.cluster()?, &remedy).await
+    }
+
+    async fn end_test(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
+        let Some(cleanup) = self.journal.lock().end_test() else { return Ok(()) };
+        for scenario in &cleanup.scenarios {
+            scenario.send_replace(());
+            scenario.closed().await;
+        }
+        // A fault that cannot end must not keep the others active. It is no error if its timer or a scenario has ended it meanwhile.
+        let mut outcome = Ok(());
+        for handle in cleanup.faults {
+            if self.end_fault(handle).await.is_err() {
+                outcome = outcome.and(self.end_fault(handle).await);
+            }
+        }
+        outcome?;
+        if !cleanup.scenarios.is_empty() {
+            self.revive_brokers(cluster).await?;
+        }
+        // With a fault from before the test, such as a killed broker, the cluster may never recover.
+        if self.journal.lock().has_active(|_| true) {
+            return Ok(());
+        }
+        let what = "the cluster to recover from the faults of the test";
+        cluster.wait(what, EmbeddedCluster::is_recovered).await.map_err(control_error)
+    }
+
+    /// Restarts and resumes the brokers that a cancelled scenario has left behind. These are the ones that no fault explains.
+    async fn revive_brokers(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
+        for broker in cluster.status() {
+            let remedy = match broker.state {
+                BrokerState::Down => Command::Restart { broker: broker.id },
+                BrokerState::Paused => Command::Resume { broker: broker.id },
+                _ => continue,
+            };
+            if !self.journal.lock().has_fault_ended_by(&remedy) {
+                self.remedy(cluster, &remedy).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn restart_due_brokers(&self) -> Result<(), ControlError> {
@@ -189,6 +239,10 @@ async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, Clus
             cluster
                 .create_topic_with(&topic, partitions.unwrap_or(-1), replicas.unwrap_or(-1), &settings)
                 .await?;
+            json!({})
+        }
+        Command::DeleteTopic { topic } => {
+            cluster.delete_topic(&topic).await?;
             json!({})
         }
         Command::Leaders { topic } => {

@@ -2,6 +2,7 @@
 
 use milena_broker::FaultGuard;
 use milena_control::{Command, ControlError, ReportedFault};
+use tokio::sync::watch;
 
 /// The journal keeps all active faults, and so many that have ended.
 const MAX_ENDED: usize = 100;
@@ -13,6 +14,8 @@ struct JournalEntry {
     guard: Option<FaultGuard>,
     /// Whether this kill or stop was ended while its broker could not start.
     awaits_restart: bool,
+    /// Cancels a scenario. The channel closes when the scenario has let go of the cluster.
+    cancel: Option<watch::Sender<()>>,
 }
 
 impl JournalEntry {
@@ -26,11 +29,23 @@ impl JournalEntry {
     }
 }
 
+/// What is left to do for the faults of a test that has ended.
+#[derive(Default)]
+pub(super) struct TestCleanup {
+    /// The scenarios that still run.
+    pub(super) scenarios: Vec<watch::Sender<()>>,
+    /// The handles of the faults that are still active, in the order in which they can end.
+    pub(super) faults: Vec<u64>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct FaultJournal {
     entries: Vec<JournalEntry>,
     last_handle: u64,
     version: u64,
+    running_tests: usize,
+    /// Faults with higher handles belong to the running tests.
+    last_handle_before_tests: u64,
 }
 
 impl FaultJournal {
@@ -61,8 +76,57 @@ impl FaultJournal {
         self.last_handle += 1;
         let fault =
             ReportedFault { fault: self.last_handle, command, began_at, ended_at: None, for_ms, hits: None };
-        self.entries.push(JournalEntry { fault, guard, awaits_restart: false });
+        self.entries.push(JournalEntry { fault, guard, awaits_restart: false, cancel: None });
         self.last_handle
+    }
+
+    /// Adds a scenario. Returns its handle, and a receiver that changes if the scenario is cancelled.
+    pub(super) fn begin_scenario(&mut self, command: Command) -> (u64, watch::Receiver<()>) {
+        let handle = self.begin(command, None, now_ms(), None);
+        let (cancel, cancelled) = watch::channel(());
+        self.entries.last_mut().expect("`begin` has added an entry").cancel = Some(cancel);
+        (handle, cancelled)
+    }
+
+    pub(super) fn begin_test(&mut self) {
+        if self.running_tests == 0 {
+            self.last_handle_before_tests = self.last_handle;
+        }
+        self.running_tests += 1;
+    }
+
+    /// Returns `None` if the test has started no fault, or if another test still runs.
+    ///
+    /// A fault does not say which test has started it. So tests that overlap count as one: otherwise a short test would restart the
+    /// broker that a longer one has just killed, and the longer one would pass without having met its fault.
+    pub(super) fn end_test(&mut self) -> Option<TestCleanup> {
+        self.running_tests = self.running_tests.saturating_sub(1);
+        if self.running_tests > 0 || self.last_handle == self.last_handle_before_tests {
+            return None;
+        }
+        let before = std::mem::replace(&mut self.last_handle_before_tests, self.last_handle);
+        let mut left: Vec<_> =
+            self.entries.iter().filter(|entry| entry.is_active() && entry.fault.fault > before).collect();
+        // Restarts come last, because a broker cannot start on a broken disk.
+        left.sort_by_key(|entry| entry.guard.is_none());
+        let mut cleanup = TestCleanup::default();
+        for entry in left {
+            match &entry.cancel {
+                Some(cancel) => cleanup.scenarios.push(cancel.clone()),
+                None => cleanup.faults.push(entry.fault.fault),
+            }
+        }
+        Some(cleanup)
+    }
+
+    /// Whether the command of any active fault or scenario meets a condition.
+    pub(super) fn has_active(&self, condition: impl Fn(&Command) -> bool) -> bool {
+        self.entries.iter().any(|entry| entry.is_active() && condition(&entry.fault.command))
+    }
+
+    /// Whether `remedy` would end an active fault.
+    pub(super) fn has_fault_ended_by(&self, remedy: &Command) -> bool {
+        self.has_active(|fault| is_ended_by(fault, remedy))
     }
 
     /// Ends the faults that `command` ends.
@@ -96,9 +160,7 @@ impl FaultJournal {
     }
 
     fn is_in_black_hole(&self, broker: i32) -> bool {
-        self.entries
-            .iter()
-            .any(|entry| entry.is_active() && entry.fault.command == Command::BlackHole { broker })
+        self.has_active(|fault| *fault == Command::BlackHole { broker })
     }
 
     /// Returns the restarts that have waited for the end of a black hole.

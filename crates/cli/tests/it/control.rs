@@ -357,6 +357,100 @@ fn control_08_shell_plays_and_shows_the_report() {
     assert!(html.contains(">twice<") && html.contains("writes: careless"), "{html}");
 }
 
+/// Asserts that no fault is left, and that all replicas of the topic `t` are in sync.
+#[track_caller]
+fn assert_recovered(cluster: &mut StdioCluster) {
+    let status = cluster.ok(&json!({ "command": "status" }));
+    assert!(
+        status["faults"].as_array().unwrap().iter().all(|fault| !fault["ended_at"].is_null()),
+        "{status}"
+    );
+    for broker in status["brokers"].as_array().unwrap() {
+        assert!(broker["state"] == "running" && broker["faults"] == json!([]), "{status}");
+    }
+    cluster.ok(
+        &json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "in_sync": 3, "timeout_ms": 0 }),
+    );
+}
+
+#[test]
+fn control_10_end_of_a_test_ends_any_two_faults_of_a_broker() {
+    let sandbox = Sandbox::new();
+    let options = "--memory --brokers 3 --topic t --fsync every-batch -X broker.session.timeout.ms=20000";
+    let mut cluster = StdioCluster::start(&sandbox, options);
+    let faults = ["kill", "pause", "black-hole", "fsync-fails"];
+    for first in faults {
+        for second in faults {
+            cluster.ok(&json!({ "command": "begin-test" }));
+            cluster.ok(&json!({ "command": first, "broker": 2 }));
+            // A killed broker refuses some faults.
+            cluster.ask(&json!({ "command": second, "broker": 2 }));
+            cluster.ok(&json!({ "command": "end-test" }));
+            assert_recovered(&mut cluster);
+        }
+    }
+}
+
+#[test]
+fn control_10_end_of_a_test_keeps_the_faults_of_the_setup_and_of_a_running_test() {
+    let sandbox = Sandbox::new();
+    let mut cluster = StdioCluster::start(&sandbox, "--memory");
+    let delay = |ms| json!({ "command": "delay", "broker": 1, "ms": ms });
+    cluster.ok(&delay(1));
+    cluster.ok(&json!({ "command": "begin-test" }));
+    cluster.ok(&json!({ "command": "pause", "broker": 1 }));
+    cluster.ok(&json!({ "command": "begin-test" }));
+    cluster.ok(&delay(2));
+    cluster.ok(&json!({ "command": "end-test" }));
+    assert_eq!(cluster.broker(1)["state"], "paused");
+    cluster.ok(&json!({ "command": "end-test" }));
+    assert_eq!(cluster.broker(1)["state"], "running");
+    assert_eq!(cluster.broker(1)["faults"], json!(["delayed by 1ms"]));
+}
+
+#[test]
+fn control_10_end_of_a_test_cancels_its_scenario() {
+    let sandbox = Sandbox::new();
+    let mut cluster = StdioCluster::start(&sandbox, "--memory --brokers 3 --topic t");
+    sandbox.file("lines", "line\n".repeat(20_000));
+    let _producer =
+        sandbox.start(&words(&format!("produce -b {} -t t --rate 50 lines", cluster.bootstrap())));
+    cluster.send(&json!({ "id": "play", "command": "play", "scenario": "outage", "hold_ms": LONG_MS }));
+    cluster.send(&json!({ "id": "watch", "command": "watch" }));
+    while cluster.receive("watch")["brokers"][0]["state"] == "running" {
+        assert_eq!(cluster.unread, [] as [Value; 0], "the scenario has ended by itself");
+    }
+    cluster.ok(&json!({ "command": "end-test" }));
+    assert_eq!(cluster.receive("play")["kind"], "cancelled");
+    assert_recovered(&mut cluster);
+}
+
+#[test]
+fn control_11_deleted_topic_comes_back_empty_and_is_no_loss() {
+    let sandbox = Sandbox::new();
+    let mut cluster = StdioCluster::start(&sandbox, "--memory --brokers 3");
+    let delete = json!({ "command": "delete-topic", "topic": "t" });
+    for _ in 0..2 {
+        cluster.ok(&json!({ "command": "create-topic", "topic": "t" }));
+        assert_eq!(cluster.ok(&json!({ "command": "records", "topic": "t" }))["records"], json!([]));
+        sandbox.run_with(&["produce", "-t", "t", "-b", &cluster.bootstrap()], "a\n").ok();
+        let report = cluster.ok(&json!({ "command": "report" }));
+        assert_eq!(report["is_clean"], true, "{report}");
+        cluster.ok(&delete);
+    }
+    assert_eq!(cluster.ask(&delete)["kind"], "failed");
+}
+
+/// The port is taken, so the error shows that the broker has tried it, and no other test can get in between.
+#[test]
+fn control_12_port_in_listeners_is_used() {
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    let run =
+        Sandbox::new().run(&words(&format!("broker --stdio --memory -X listeners=PLAINTEXT://{address}")));
+    assert!(!run.status.success() && run.stderr.contains(&address), "{run:?}");
+}
+
 #[test]
 fn first_line_has_the_protocol_of_a_listener_from_the_settings() {
     let sandbox = Sandbox::new();
