@@ -28,7 +28,7 @@ export type * from "./types.js";
 
 /** Starts brokers in a process of their own, in memory. The topics exist when the promise resolves. */
 export async function startKafka(options: KafkaOptions = {}): Promise<KafkaCluster> {
-  const { brokers = 3, topics = {}, secured, port = 0, properties = {}, args = [], ...rest } = options;
+  const { brokers = 3, topics = {}, secured, port, properties = {}, args = [], ...rest } = options;
   const { schemaRegistry = false, ...unknown } = rest;
   for (const name in unknown) {
     throw new TypeError(
@@ -40,7 +40,7 @@ export async function startKafka(options: KafkaOptions = {}): Promise<KafkaClust
   }
   const started = await BrokerProcess.start([
     `--brokers=${brokers}`,
-    `--port=${port}`,
+    ...(port === undefined ? [] : [`--port=${port}`]),
     ...(secured ? ["--secured"] : []),
     ...(schemaRegistry === false ? [] : [`--schema-registry=${schemaRegistry === true ? 0 : schemaRegistry}`]),
     ...Object.entries(topics).map(([name, partitions]) => `--topic=${name}:${partitions}`),
@@ -145,12 +145,29 @@ export class KafkaCluster implements AsyncDisposable {
     return this.#process.hello[options?.admin ? "admin" : "client"];
   }
 
+  // Tests that share a cluster
+
+  /** Marks the start of a test. Faults that are already active outlast the test. */
+  async beginTest(): Promise<void> {
+    await this.#call("begin-test", {});
+  }
+
+  /** Ends the faults and scenarios that the test has started, and waits until the cluster has recovered. */
+  async endTest(): Promise<void> {
+    await this.#call("end-test", {});
+  }
+
   // Topics, records and groups
 
   /** Creates a topic, and waits until its partitions have leaders. */
   async createTopic(topic: string, options: { partitions?: number; replicas?: number; settings?: Settings } = {}) {
     const settings = Object.entries(options.settings ?? {}).map(([key, value]) => [key, String(value)]);
     await this.#call("create-topic", { topic, ...options, settings: Object.fromEntries(settings) });
+  }
+
+  /** Deletes a topic with its records. Its name can be used again at once. */
+  async deleteTopic(topic: string): Promise<void> {
+    await this.#call("delete-topic", { topic });
   }
 
   /** Returns the partitions in the order of their ids. */
@@ -163,8 +180,17 @@ export class KafkaCluster implements AsyncDisposable {
     return this.waitForLeader(topic, partition);
   }
 
-  /** Writes records or plain values. It needs no connection, so faults of the clients' network do not hit it. */
-  async produce(topic: string, records: (NewRecord | string | Uint8Array)[]): Promise<Position[]> {
+  /** Writes one record. It needs no connection, so faults of the clients' network do not hit it. */
+  async produce(topic: string, key: Data, value: Data): Promise<Position> {
+    // Otherwise `produce("orders", "tea")` would write a tombstone for the key "tea".
+    if (value === undefined) {
+      throw new TypeError("produce takes a topic, a key or null, and a value: for a list, use produceRecords");
+    }
+    return (await this.produceRecords(topic, [{ key, value }]))[0]!;
+  }
+
+  /** Writes a list of records or plain values. */
+  async produceRecords(topic: string, records: (NewRecord | string | Uint8Array)[]): Promise<Position[]> {
     return (await this.#call("produce", { topic, records: records.map(recordFields) })).records;
   }
 

@@ -13,7 +13,7 @@ export interface KafkaOptions {
   topics?: Record<string, number>;
   /** Demand TLS and a login, and check ACLs. */
   secured?: boolean;
-  /** The port of the first broker. By default, the system chooses all ports. */
+  /** The port of the first broker. Without it and without `listeners`, the system chooses all ports. */
   port?: number;
   /** Adds a schema registry. A number is its port. */
   schemaRegistry?: boolean | number;

@@ -7,7 +7,7 @@ test("the global setup has started a cluster", () => {
 test("a test has its own cluster, also with fake timers", async () => {
   jest.useFakeTimers();
   const kafka = await startKafka({ topics: { orders: 1 } });
-  await kafka.produce("orders", [Buffer.from("a")]);
+  await kafka.produceRecords("orders", [Buffer.from("a")]);
   expect(String((await kafka.waitForRecords("orders", 1))[0].value)).toBe("a");
   await kafka.stop();
 });

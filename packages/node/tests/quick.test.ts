@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { Kafka } from "kafkajs";
 import { type Fault, startKafka } from "milena-kafka";
-import { kafkaTest } from "milena-kafka/vitest";
+import { kafkaTest, sharedKafkaTest } from "milena-kafka/vitest";
 import { afterEach, expect, vi } from "vitest";
 
 const test = kafkaTest({ topics: { orders: 1 } });
@@ -34,7 +34,7 @@ test("a group on a secured cluster", async () => {
   const properties = { "group.initial.rebalance.delay.ms": 0 };
   await using kafka = await startKafka({ brokers: 1, topics: { orders: 1 }, secured: true, properties });
   expect(kafka.librdkafkaConfig({ admin: true })["sasl.username"]).toBe("admin");
-  await kafka.produce("orders", ["a"]);
+  await kafka.produceRecords("orders", ["a"]);
   const client = new Kafka({ ...kafka.kafkajsConfig(), ...patient, clientId: "billing-1" });
   const consumer = client.consumer({ groupId: "billing", maxWaitTimeInMs: 100 });
   await consumer.subscribe({ topic: "orders", fromBeginning: true });
@@ -51,7 +51,7 @@ test("records keep all their parts", async () => {
   await using kafka = await startKafka({ brokers: 1 });
   await kafka.createTopic("bytes", { partitions: 2, replicas: 1, settings: { "retention.ms": -1 } });
   const parts = { value: Buffer.from([0, 255]), partition: 1, timestamp: 7 };
-  const positions = await kafka.produce("bytes", [{ ...parts, key: "é", headers: { "a\u2028": null } }]);
+  const positions = await kafka.produceRecords("bytes", [{ ...parts, key: "é", headers: { "a\u2028": null } }]);
   expect(positions).toEqual([{ partition: 1, offset: 0 }]);
   const expected = [{ ...parts, offset: 0, key: Buffer.from("é"), headers: [["a\u2028", null]] }];
   expect(await kafka.waitForRecords("bytes", 1)).toEqual(expected);
@@ -120,7 +120,9 @@ test("errors name their cause", async ({ kafka }) => {
   await expect(kafka.kill(9)).rejects.toThrow("unknown broker 9");
   await expect(kafka.waitForRecords("orders", 1, { timeoutMs: Infinity })).rejects.toThrow("cannot be Infinity");
   // @ts-expect-error: Buffer.from would write two zeros
-  await expect(kafka.produce("orders", [{ value: ["x", "y"] }])).rejects.toThrow(TypeError);
+  await expect(kafka.produceRecords("orders", [{ value: ["x", "y"] }])).rejects.toThrow(TypeError);
+  // @ts-expect-error: the key is missing
+  await expect(kafka.produce("orders", "tea")).rejects.toThrow("a key or null");
   // @ts-expect-error: the option is timeoutMs
   await expect(kafka.waitForRecords("orders", 1, { timeout: 10 })).rejects.toThrow("unknown field");
   await expect(startKafka({ properties: { "num.partitions": "many" } })).rejects.toThrow(/exit code.*num\.partitions/s);
@@ -154,6 +156,21 @@ test("CommonJS can use it, and a forgotten cluster does not keep Node running", 
   expect(execFileSync(process.execPath, ["-e", program], { timeout: 200_000 }).toString()).toBe("[]\n");
 });
 
-test("the global setup has started a cluster", () => {
-  expect(process.env.KAFKA_BOOTSTRAP_SERVERS?.split(",")).toHaveLength(3);
+const sharedTest = sharedKafkaTest({ brokers: 1, topics: { runs: 1 } });
+
+sharedTest.for([0, 1])("a shared cluster keeps records and forgets faults (%i)", async (run, { kafka }) => {
+  expect(await kafka.produce("runs", null, "")).toEqual({ partition: 0, offset: run });
+  await kafka.createTopic("orders");
+  await kafka.produce("orders", "ada", "tea");
+  expect(await kafka.records("orders")).toMatchObject([{ key: Buffer.from("ada"), value: Buffer.from("tea") }]);
+  await kafka.deleteTopic("orders");
+  await kafka.kill(1);
+});
+
+sharedTest("the port in listeners is tried", async ({ kafka: { bootstrapServers: taken } }) => {
+  await expect(startKafka({ brokers: 1, properties: { listeners: `PLAINTEXT://${taken}` } })).rejects.toThrow(taken);
+});
+
+test("the global setup has started a cluster with its options", () => {
+  expect(process.env.KAFKA_BOOTSTRAP_SERVERS?.split(",")).toHaveLength(2);
 });

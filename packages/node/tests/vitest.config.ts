@@ -2,7 +2,7 @@ import { defineConfig } from "vitest/config";
 
 export default defineConfig({
   test: {
-    globalSetup: ["milena-kafka/global-setup"],
+    globalSetup: ["./kafka-setup.ts"],
     env: { KAFKAJS_NO_PARTITIONER_WARNING: "1", KAFKAJS_LOG_LEVEL: "nothing" },
     testTimeout: 300_000,
     maxConcurrency: 4,

@@ -1,6 +1,6 @@
 """The commands of the control protocol as methods."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from operator import itemgetter
 from types import TracebackType
@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from ._process import BrokerProcess, ClusterError, Json
 from ._values import (
+    Data,
     Group,
     NewRecord,
     Partition,
@@ -82,8 +83,8 @@ class KafkaCluster:
     """Brokers in a process of their own, in memory. Times are seconds. Methods raise `ClusterError`.
 
     The brokers have the ids 1 to `brokers`. `topics` maps names to numbers of partitions. `secured` demands TLS and
-    a login, and checks ACLs. `port` is the port of the first broker; by default, the system chooses all ports.
-    `schema_registry` adds a schema registry; a number is its port.
+    a login, and checks ACLs. `port` is the port of the first broker. Without it and without `listeners`, the system
+    chooses all ports. `schema_registry` adds a schema registry; a number is its port.
     `properties` are broker settings with Kafka's names, and `args` further options of `milena broker`.
     """
 
@@ -93,7 +94,7 @@ class KafkaCluster:
         brokers: int = 3,
         topics: Mapping[str, int] | None = None,
         secured: bool = False,
-        port: int = 0,
+        port: int | None = None,
         schema_registry: bool | int = False,
         properties: Settings | None = None,
         args: Sequence[str] = (),
@@ -103,7 +104,7 @@ class KafkaCluster:
         registry_port = 0 if schema_registry is True else schema_registry
         self._arguments = [
             f"--brokers={brokers}",
-            f"--port={port}",
+            *([] if port is None else [f"--port={port}"]),
             *(["--secured"] if secured else []),
             *([] if schema_registry is False else [f"--schema-registry={registry_port}"]),
             *(f"--topic={name}:{partitions}" for name, partitions in (topics or {}).items()),
@@ -195,6 +196,16 @@ class KafkaCluster:
     def _send(self, command: str, convert: Callable[[Json], T], /, **fields: object) -> Future[T]:
         return self._process.send(command, fields, convert)
 
+    # Tests that share a cluster. The plugin for pytest does this for you.
+
+    def begin_test(self) -> None:
+        """Marks the start of a test. Faults that are already active outlast the test."""
+        self.request("begin-test")
+
+    def end_test(self) -> None:
+        """Ends the faults and scenarios that the test has started, and waits until the cluster has recovered."""
+        self.request("end-test")
+
     # Topics, records and groups
 
     def create_topic(
@@ -202,6 +213,10 @@ class KafkaCluster:
     ) -> None:
         """Creates a topic, and waits until its partitions have leaders."""
         self.request("create-topic", topic=topic, partitions=partitions, replicas=replicas, settings=as_text(settings))
+
+    def delete_topic(self, topic: str) -> None:
+        """Deletes a topic with its records. Its name can be used again at once."""
+        self.request("delete-topic", topic=topic)
 
     def partitions(self, topic: str) -> list[Partition]:
         """Returns the partitions in the order of their ids."""
@@ -211,8 +226,14 @@ class KafkaCluster:
         """Returns the leader, as soon as there is one. A killed broker does not count."""
         return self.wait_for_leader(topic, partition)
 
-    def produce(self, topic: str, *records: NewRecord | bytes | str) -> list[Position]:
-        """Writes records or plain values. It needs no connection, so faults of the clients' network do not hit it."""
+    def produce(self, topic: str, key: Data, value: Data) -> Position:
+        """Writes one record. It needs no connection, so faults of the clients' network do not hit it."""
+        return self.produce_records(topic, [NewRecord(value, key=key)])[0]
+
+    def produce_records(self, topic: str, records: Iterable[NewRecord | bytes | str]) -> list[Position]:
+        """Writes a list of records or plain values."""
+        if isinstance(records, str | bytes | Mapping):
+            raise TypeError("produce_records takes a list: for one record, use produce(topic, key, value)")
         response = self.request("produce", topic=topic, records=[record_fields(record) for record in records])
         return [parse(Position, position) for position in response["records"]]
 

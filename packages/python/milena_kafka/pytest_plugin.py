@@ -1,13 +1,13 @@
 """The fixtures `kafka`, `kafka_session` and `kafka_factory`, and the marker `kafka`."""
 
 from collections.abc import Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import pytest
 
 from . import _process
-from ._cluster import KafkaCluster
+from ._cluster import KafkaCluster, wait
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -42,7 +42,7 @@ def marked_options(test: pytest.Item) -> dict[str, Any]:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     used = {"kafka", "kafka_factory", "kafka_session"}.intersection(getattr(item, "fixturenames", ()))
     if used == {"kafka_session"} and marked_options(item):
-        pytest.fail("@pytest.mark.kafka cannot change kafka_session: use the fixture kafka", pytrace=False)
+        pytest.fail("@pytest.mark.kafka cannot change kafka_session: override kafka_session_options", pytrace=False)
 
 
 @pytest.fixture
@@ -52,10 +52,39 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
         yield cluster
 
 
+@pytest.fixture(autouse=True)
+def _end_kafka_faults() -> Iterator[None]:
+    """Ends the faults of a test on each cluster that outlives it, including those in the user's own fixtures.
+
+    pytest sets this up after all fixtures with a wider scope, so their faults stay. It tears this down after the
+    fixtures of the test, so the test's own clusters are gone by then, and no time is spent on their recovery.
+    """
+    earlier, alive = _process.running.copy(), set()
+    for process in earlier:
+        # A cluster that has died has failed a test already, and must not fail those that do not use it.
+        with suppress(_process.ClusterError):
+            wait(process.send("begin-test", {}, dict))
+            alive.add(process)
+    yield
+    with ExitStack() as recoveries:
+        for process in _process.running - (earlier - alive):
+            recoveries.callback(end_test, process)
+
+
+def end_test(process: _process.BrokerProcess) -> None:
+    wait(process.send("end-test", {}, dict))
+
+
 @pytest.fixture(scope="session")
-def kafka_session() -> Iterator[KafkaCluster]:
-    """One cluster of three brokers for all tests. With pytest-xdist, each worker has its own."""
-    with KafkaCluster() as cluster:
+def kafka_session_options() -> dict[str, Any]:
+    """The options of `kafka_session`. Override this fixture in conftest.py to set them."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def kafka_session(kafka_session_options: dict[str, Any]) -> Iterator[KafkaCluster]:
+    """One cluster for all tests. With pytest-xdist, each worker has its own."""
+    with KafkaCluster(**kafka_session_options) as cluster:
         yield cluster
 
 

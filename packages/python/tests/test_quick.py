@@ -5,6 +5,7 @@ import multiprocessing
 import os
 import queue
 import signal
+import socket
 import sys
 import time
 from collections.abc import Callable
@@ -47,7 +48,7 @@ def test_order_survives_its_leader(kafka: KafkaCluster) -> None:
 @pytest.mark.kafka(brokers=1, secured=True, properties={"group.initial.rebalance.delay.ms": 0})
 def test_group_on_a_secured_cluster(kafka: KafkaCluster) -> None:
     assert kafka.librdkafka_config(admin=True)["sasl.username"] == "admin"
-    kafka.produce("orders", "a")
+    kafka.produce("orders", None, "a")
     settings = {"group.id": "billing", "client.id": "billing-1", "auto.offset.reset": "earliest"}
     consumer = Consumer({**kafka.librdkafka_config(), **settings})
     consumer.subscribe(["orders"])
@@ -65,7 +66,7 @@ def test_records_keep_all_their_parts(kafka_factory: Callable[..., KafkaCluster]
     kafka = kafka_factory(brokers=1)
     kafka.create_topic("bytes", 2, 1, {"retention.ms": -1, "preallocate": False})
     record = NewRecord(b"\0\xff", key="é", headers={"a": "1", "b": None}, partition=1, timestamp=7)
-    assert kafka.produce("bytes", record) == [Position(1, 0)]
+    assert kafka.produce_records("bytes", [record]) == [Position(1, 0)]
     expected = [Record(1, 0, 7, "é".encode(), b"\0\xff", [("a", b"1"), ("b", None)])]
     assert kafka.wait_for_records("bytes", 1) == kafka.records("bytes", uncommitted=True) == expected
     assert [partition.isr for partition in kafka.partitions("bytes")] == [[1], [1]]
@@ -131,7 +132,7 @@ def test_async_waits_overlap_and_can_be_cancelled(kafka: KafkaCluster) -> None:
         records = asyncio.create_task(kafka.wait_for_records_async("shared", 1))
         assert await kafka.wait_for_leader_async("shared") in kafka.broker_ids
         endless.cancel()
-        kafka.produce("shared", b"a")
+        kafka.produce("shared", None, b"a")
         assert (await records)[0].value == b"a"
 
     kafka.create_topic("shared")
@@ -146,7 +147,7 @@ def test_errors_name_their_cause(kafka: KafkaCluster) -> None:
     with pytest.raises(ClusterError, match="unknown broker 9"):
         kafka.kill(9)
     with pytest.raises(ClusterError, match="16 MiB"):
-        kafka.produce("orders", bytes(13 << 20))
+        kafka.produce("orders", None, bytes(13 << 20))
     with pytest.raises(ClusterError, match=r"(?s)exit code.*num\.partitions"):
         KafkaCluster(properties={"num.partitions": "many"}).start()
 
@@ -192,6 +193,34 @@ def test_failed_test_shows_the_log(pytester: pytest.Pytester) -> None:
     result = pytester.runpytest_inprocess()
     result.assert_outcomes(failed=2, errors=1)
     result.stdout.fnmatch_lines(["*cannot change kafka_session*", "*The end of the brokers' log*", "*is ready*"])
+
+
+def test_shared_cluster_has_options_and_forgets_faults(pytester: pytest.Pytester) -> None:
+    tests = """
+        import pytest
+        @pytest.fixture(scope="session")
+        def kafka_session_options(): return {"brokers": 1}
+        @pytest.fixture(scope="module")
+        def slow(kafka_session): kafka_session.delay(1, 0.001)
+        @pytest.mark.parametrize("run", [1, 2])
+        def test_leaves_a_fault(kafka_session, slow, run):
+            [broker] = kafka_session.request("status")["brokers"]
+            assert (broker["state"], broker["faults"]) == ("running", ["delayed by 1ms"])
+            kafka_session.create_topic("orders")
+            kafka_session.produce("orders", "ada", "tea")
+            assert [(one.key, one.value) for one in kafka_session.records("orders")] == [(b"ada", b"tea")]
+            kafka_session.delete_topic("orders")
+            kafka_session.kill(1)
+    """
+    pytester.makepyfile(tests)
+    pytester.runpytest_inprocess().assert_outcomes(passed=2)
+
+
+def test_port_in_listeners_is_tried() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        with pytest.raises(ClusterError, match=address):
+            KafkaCluster(brokers=1, properties={"listeners": f"PLAINTEXT://{address}"}).start()
 
 
 def test_callback_can_use_the_cluster(kafka: KafkaCluster) -> None:

@@ -30,8 +30,8 @@ final class Binary {
     if (hash == null) {
       throw new ClusterException(
           "process",
-          "milena-kafka has no command for this platform: add milena-kafka-%s-%s.jar to the class path, or set MILENA_BIN to the command"
-              .formatted(VERSION, platform));
+          "milena-kafka has no command for this platform: add the test dependency milena:milena-kafka-%s:%s, or set MILENA_BIN to the command"
+              .formatted(platform, VERSION));
     }
     String name = platform.startsWith("win32") ? "milena.exe" : "milena";
     String user = System.getProperty("user.name").replaceAll("\\W", "_");

@@ -2,7 +2,7 @@ package milena.kafka;
 
 import java.util.Optional;
 
-/** A fault that lasts until {@link #close()}, or until the cluster ends. */
+/** A fault that lasts until {@link #close()}, or until the test that has started it ends. */
 public final class Fault implements AutoCloseable {
   private final KafkaCluster cluster;
   private final Long handle;

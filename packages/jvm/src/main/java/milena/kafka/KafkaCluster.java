@@ -4,7 +4,6 @@ import static milena.kafka.BrokerProcess.await;
 
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -34,7 +33,7 @@ public final class KafkaCluster implements AutoCloseable {
 
   private final List<String> arguments = new ArrayList<>();
   private int brokers = 3;
-  private int port;
+  private Integer port;
   private volatile BrokerProcess started;
 
   /** Describes a cluster of three brokers. It runs after {@link #start()}. */
@@ -49,7 +48,10 @@ public final class KafkaCluster implements AutoCloseable {
     return this;
   }
 
-  /** Sets the port of the first broker. By default, the system chooses all ports. */
+  /**
+   * Sets the port of the first broker. Without it and without {@code listeners}, the system chooses
+   * all ports.
+   */
   public synchronized KafkaCluster withPort(int port) {
     checkNotStarted();
     this.port = port;
@@ -99,7 +101,10 @@ public final class KafkaCluster implements AutoCloseable {
   /** Starts the brokers, unless they run. The topics exist when this returns. */
   public synchronized KafkaCluster start() {
     if (started == null) {
-      List<String> all = new ArrayList<>(List.of("--brokers=" + brokers, "--port=" + port));
+      List<String> all = new ArrayList<>(List.of("--brokers=" + brokers));
+      if (port != null) {
+        all.add("--port=" + port);
+      }
       all.addAll(arguments);
       started = new BrokerProcess(all);
     }
@@ -156,6 +161,21 @@ public final class KafkaCluster implements AutoCloseable {
     return process;
   }
 
+  // Tests that share a cluster. The extensions for JUnit and Spring do this for you.
+
+  /** Marks the start of a test. Faults that are already active outlast the test. */
+  public void beginTest() {
+    call("begin-test");
+  }
+
+  /**
+   * Ends the faults and scenarios that the test has started, and waits until the cluster has
+   * recovered.
+   */
+  public void endTest() {
+    call("end-test");
+  }
+
   // For clients
 
   /** Returns the addresses of all brokers, separated by commas. */
@@ -166,6 +186,11 @@ public final class KafkaCluster implements AutoCloseable {
   /** Returns the ids in the order of {@link #getBootstrapServers()}. */
   public List<Integer> getBrokerIds() {
     return process().hello().list("brokers", Json::integer);
+  }
+
+  /** Returns whether the cluster was started with a schema registry. */
+  public boolean hasSchemaRegistry() {
+    return process().hello().text("schema_registry_url") != null;
   }
 
   /** Returns the value for {@code schema.registry.url}. */
@@ -215,6 +240,11 @@ public final class KafkaCluster implements AutoCloseable {
         settings);
   }
 
+  /** Deletes a topic with its records. Its name can be used again at once. */
+  public void deleteTopic(String topic) {
+    call("delete-topic", "topic", topic);
+  }
+
   /** Returns the partitions in the order of their ids. */
   public List<Partition> partitions(String topic) {
     return call("leaders", "topic", topic)
@@ -230,12 +260,12 @@ public final class KafkaCluster implements AutoCloseable {
 
   /** Writes one record with text. */
   public Position produce(String topic, String key, String value) {
-    return produce(topic, NewRecord.of(key, value)).get(0);
+    return produceRecords(topic, List.of(NewRecord.of(key, value))).get(0);
   }
 
   /** Writes records. It needs no connection, so faults of the clients' network do not hit it. */
-  public List<Position> produce(String topic, NewRecord... records) {
-    List<?> fields = Arrays.stream(records).map(one -> one.fields).toList();
+  public List<Position> produceRecords(String topic, List<NewRecord> records) {
+    List<?> fields = records.stream().map(one -> one.fields).toList();
     return call("produce", "topic", topic, "records", fields)
         .list("records", one -> new Position(one.integer("partition"), one.number("offset")));
   }

@@ -1,13 +1,18 @@
 package milena.kafka;
 
+import java.lang.reflect.Field;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.platform.commons.support.AnnotationSupport;
+import org.junit.platform.commons.support.ModifierSupport;
 
 /**
  * Starts and stops a cluster whose options are computed. In a static field, it runs for the whole
- * class. In another field, each test gets a new one.
+ * class, or until the JVM ends if the field is in a base class. The faults of a test then end with
+ * that test. In another field, each test gets a new one.
  *
  * <pre>
  * &#64;RegisterExtension
@@ -18,7 +23,7 @@ public final class KafkaExtension
     implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback {
   private final KafkaCluster cluster;
 
-  /** Takes a cluster that does not run yet. */
+  /** Takes a cluster. If you have started it yourself, the extension never stops it. */
   public KafkaExtension(KafkaCluster cluster) {
     this.cluster = cluster;
   }
@@ -29,13 +34,21 @@ public final class KafkaExtension
   }
 
   @Override
-  public void beforeAll(ExtensionContext context) {
-    start(context);
+  public void beforeAll(ExtensionContext context) throws IllegalAccessException {
+    if (isInheritedBy(context.getRequiredTestClass())) {
+      cluster.start();
+    } else if (!cluster.isRunning()) {
+      startFor(context);
+    }
   }
 
   @Override
   public void beforeEach(ExtensionContext context) {
-    start(context);
+    if (cluster.isRunning()) {
+      ScopedCluster.endFaultsWith(context, cluster);
+    } else {
+      startFor(context);
+    }
   }
 
   @Override
@@ -43,13 +56,19 @@ public final class KafkaExtension
     ScopedCluster.afterTest(context, cluster);
   }
 
-  /**
-   * A store also has the values of the enclosing contexts, so the outermost one stops the cluster.
-   */
-  private void start(ExtensionContext context) {
-    ExtensionContext.Store store = context.getStore(ScopedCluster.NAMESPACE);
-    if (store.get(this) == null) {
-      store.put(this, new ScopedCluster(cluster.start()));
+  private void startFor(ExtensionContext context) {
+    context.getStore(ScopedCluster.NAMESPACE).put(this, new ScopedCluster(cluster.start()));
+  }
+
+  private boolean isInheritedBy(Class<?> testClass) throws IllegalAccessException {
+    for (Field field :
+        AnnotationSupport.findAnnotatedFields(
+            testClass, RegisterExtension.class, ModifierSupport::isStatic)) {
+      field.setAccessible(true);
+      if (field.get(null) == this && field.getDeclaringClass() != testClass) {
+        return true;
+      }
     }
+    return false;
   }
 }

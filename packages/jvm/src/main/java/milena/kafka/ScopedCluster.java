@@ -17,6 +17,27 @@ record ScopedCluster(KafkaCluster cluster)
     cluster.stop();
   }
 
+  /** Makes the faults of a test end with it. Call it before a test whose cluster outlives it. */
+  static void endFaultsWith(ExtensionContext test, KafkaCluster shared) {
+    if (shared.isRunning()) {
+      test.getStore(NAMESPACE).getOrComputeIfAbsent(shared, RunningTest::new);
+    }
+  }
+
+  private record RunningTest(KafkaCluster cluster)
+      implements AutoCloseable, ExtensionContext.Store.CloseableResource {
+    RunningTest {
+      cluster.beginTest();
+    }
+
+    @Override
+    public void close() {
+      if (cluster.isRunning()) {
+        cluster.endTest();
+      }
+    }
+  }
+
   /**
    * Adds the end of the brokers' log to the error of a failed test. Fails another test if the
    * process has died.

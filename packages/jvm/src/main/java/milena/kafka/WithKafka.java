@@ -11,7 +11,9 @@ import org.junit.jupiter.api.extension.ExtendWith;
 /**
  * Gives each test a new cluster, in its parameters and fields of the type {@link KafkaCluster}.
  *
- * <p>If the class has a static field of that type, all its tests share one cluster. Otherwise, a
+ * <p>If the class has a static field of that type, all its tests share one cluster, and the faults
+ * of a test end with that test. If it inherits the field from a base class, all subclasses share
+ * the cluster until the JVM ends, as a cached Spring context requires. Without a static field, a
  * test method can have its own annotation.
  */
 @Documented
@@ -29,7 +31,10 @@ public @interface WithKafka {
   /** Whether to demand TLS and a login, and to check ACLs. */
   boolean secured() default false;
 
-  /** The port of the first broker. By default, the system chooses all ports. */
+  /**
+   * The port of the first broker. Without it and without {@code listeners}, the system chooses all
+   * ports.
+   */
   int port() default 0;
 
   /** Whether to add a schema registry. */

@@ -3,7 +3,9 @@ package milena.kafka;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
@@ -25,6 +27,18 @@ final class WithKafkaExtension
         BeforeEachCallback,
         AfterEachCallback,
         ParameterResolver {
+
+  /** A store would close a bare cluster, even one that has to outlive it. */
+  private record Reference(KafkaCluster cluster) {}
+
+  private record InheritedCluster(WithKafka options, KafkaCluster cluster) {}
+
+  /**
+   * The clusters in the static fields of base classes. They are never stopped, but end with the
+   * JVM. Even the end of JUnit's run would be too early: Spring closes its cached contexts in a
+   * shutdown hook, and their clients would wait there for brokers that are gone.
+   */
+  private static final Map<Class<?>, InheritedCluster> BY_BASE_CLASS = new ConcurrentHashMap<>();
 
   /** With {@code Lifecycle.PER_CLASS}, Spring prepares the instance before {@link #beforeAll}. */
   @Override
@@ -55,7 +69,9 @@ final class WithKafkaExtension
     if (annotated(context) == context && !fields(context.getRequiredTestClass(), true).isEmpty()) {
       throw misplacedAnnotation();
     }
-    KafkaCluster cluster = current(context).orElseGet(() -> start(context));
+    Optional<KafkaCluster> shared = current(context);
+    shared.ifPresent(cluster -> ScopedCluster.endFaultsWith(context, cluster));
+    KafkaCluster cluster = shared.orElseGet(() -> start(context));
     for (Object instance : context.getRequiredTestInstances().getAllInstances()) {
       for (Field field : fields(instance.getClass(), false)) {
         field.set(instance, cluster);
@@ -90,16 +106,47 @@ final class WithKafkaExtension
     return Optional.ofNullable(
             context
                 .getStore(ScopedCluster.NAMESPACE)
-                .get(annotated(context).getUniqueId(), ScopedCluster.class))
-        .map(ScopedCluster::cluster);
+                .get(annotated(context).getUniqueId(), Reference.class))
+        .map(Reference::cluster);
   }
 
   private static KafkaCluster start(ExtensionContext context) {
     ExtensionContext annotated = annotated(context);
     WithKafka options =
         AnnotationSupport.findAnnotation(annotated.getElement(), WithKafka.class).orElseThrow();
-    KafkaCluster cluster =
-        new KafkaCluster().withBrokers(options.brokers()).withPort(options.port());
+    ExtensionContext.Store store = context.getStore(ScopedCluster.NAMESPACE);
+    KafkaCluster cluster = inherited(context.getRequiredTestClass(), options);
+    if (cluster == null) {
+      cluster = describe(options);
+      store.put(ScopedCluster.class, new ScopedCluster(cluster));
+    }
+    store.put(annotated.getUniqueId(), new Reference(cluster.start()));
+    return cluster;
+  }
+
+  /** Returns the cluster of a base class that has a static field for it, or null. */
+  private static KafkaCluster inherited(Class<?> testClass, WithKafka options) {
+    List<Field> fields = fields(testClass, true);
+    Class<?> base = fields.isEmpty() ? testClass : fields.get(0).getDeclaringClass();
+    if (base == testClass && !BY_BASE_CLASS.containsKey(base)) {
+      return null;
+    }
+    InheritedCluster shared =
+        BY_BASE_CLASS.computeIfAbsent(
+            base, key -> new InheritedCluster(options, describe(options)));
+    if (!shared.options().equals(options)) {
+      throw new ExtensionConfigurationException(
+          "the subclasses of %s share one cluster, but %s asks for other options: put @WithKafka only on the base class"
+              .formatted(base.getName(), testClass.getName()));
+    }
+    return shared.cluster();
+  }
+
+  private static KafkaCluster describe(WithKafka options) {
+    KafkaCluster cluster = new KafkaCluster().withBrokers(options.brokers());
+    if (options.port() != 0) {
+      cluster.withPort(options.port());
+    }
     for (String topic : options.topics()) {
       cluster.withArgs("--topic=" + topic);
     }
@@ -112,11 +159,7 @@ final class WithKafkaExtension
     if (options.schemaRegistry()) {
       cluster.withSchemaRegistry();
     }
-    cluster.withArgs(options.args()).start();
-    context
-        .getStore(ScopedCluster.NAMESPACE)
-        .put(annotated.getUniqueId(), new ScopedCluster(cluster));
-    return cluster;
+    return cluster.withArgs(options.args());
   }
 
   /** Returns the innermost context with the annotation. */

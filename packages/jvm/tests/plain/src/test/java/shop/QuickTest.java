@@ -114,7 +114,8 @@ class QuickTest {
             .header(name, "é")
             .partition(1)
             .timestamp(Instant.ofEpochMilli(7));
-    assertEquals(List.of(new KafkaCluster.Position(1, 0)), kafka.produce("bytes", written));
+    assertEquals(
+        List.of(new KafkaCluster.Position(1, 0)), kafka.produceRecords("bytes", List.of(written)));
     KafkaRecord read = kafka.recordsWithUncommitted("bytes").get(0);
     assertEquals(List.of(read), kafka.waitForRecords("bytes", 1));
     assertNull(read.key());
@@ -240,6 +241,24 @@ class QuickTest {
   }
 
   @Test
+  void subclassesShareTheClustersOfTheirBaseClass() {
+    assertEquals(1, run(FirstSubclass.class).getTestsSucceededCount());
+    assertEquals(1, run(SecondSubclass.class).getTestsSucceededCount());
+    assertEquals(2, Base.kafka.records("orders").size());
+    assertEquals(2, Base.extension.cluster().records("orders").size());
+    assertMatches("other options", run(OtherOptions.class).getFailures().get(0).getException());
+  }
+
+  @Test
+  @WithKafka(brokers = 1)
+  void portInListenersIsTried(KafkaCluster other) {
+    String taken = other.getBootstrapServers();
+    assertFails(
+        taken,
+        new KafkaCluster().withBrokers(1).withProperty("listeners", "PLAINTEXT://" + taken)::start);
+  }
+
+  @Test
   void failedTestShowsTheLog() {
     assertMatches(LOG, run(Failing.class).getFailures().get(0).getException().getSuppressed()[0]);
   }
@@ -259,6 +278,30 @@ class QuickTest {
       assertMatches("another test class", run(Misplaced.class).getFailures().get(0).getException());
     }
   }
+
+  @WithKafka(brokers = 1, topics = "orders:1")
+  abstract static class Base {
+    @RegisterExtension
+    static KafkaExtension extension =
+        new KafkaExtension(new KafkaCluster().withBrokers(1).withTopic("orders", 1));
+
+    static KafkaCluster kafka;
+
+    @Test
+    void leavesARecordAndAFault() {
+      for (KafkaCluster cluster : List.of(kafka, extension.cluster())) {
+        cluster.produce("orders", "ada", "tea");
+        cluster.pause(1);
+      }
+    }
+  }
+
+  static class FirstSubclass extends Base {}
+
+  static class SecondSubclass extends Base {}
+
+  @WithKafka(brokers = 2)
+  static class OtherOptions extends Base {}
 
   @WithKafka(brokers = 1)
   static class Misplaced {
@@ -283,6 +326,10 @@ class QuickTest {
       assertEquals(run.getCurrentRepetition() - 1, kafka.produce("orders", "a", "b").offset());
       assertEquals(
           run.getCurrentRepetition() - 1, extension.cluster().produce("orders", "a", "b").offset());
+      kafka.createTopic("scratch", 1);
+      kafka.deleteTopic("scratch");
+      kafka.kill(1);
+      extension.cluster().pause(1);
     }
   }
 

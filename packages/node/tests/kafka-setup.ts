@@ -1,0 +1,3 @@
+import setup from "milena-kafka/global-setup";
+
+export default setup.withOptions({ brokers: 2 });
