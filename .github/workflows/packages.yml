@@ -54,10 +54,36 @@ jobs:
       - name: Build, try and pack the command
         run: release/run "$TARGET" verify tarball deb wheel jar npm
       - name: Test the packages in empty projects
-        run: python3 packages/test all --packages target/packages
+        run: python3 packages/test all python jvm node --packages target/packages
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.target }}
+          path: target/packages
+          if-no-files-found: error
+
+  # The main packages for the JVM and Node depend on the platforms that lie beside them, so they are built again when all are there.
+  all-platforms:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    env:
+      TARGET: x86_64-unknown-linux-musl
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          path: target/packages
+          merge-multiple: true
+      - name: Make the packages depend on all platforms
+        run: |
+          rustup toolchain install
+          tar -xf target/packages/milena-*-"$TARGET".tar.gz -C "$RUNNER_TEMP" --strip-components=1
+          BINARY="$RUNNER_TEMP/bin/milena" release/run "$TARGET" jar npm
+      - uses: actions/upload-artifact@v4
+        with:
+          name: all-platforms
           path: target/packages
           if-no-files-found: error
 

@@ -6,6 +6,7 @@ mod behaviours;
 mod codegen;
 mod lines;
 mod mutants;
+mod packages;
 mod planted;
 mod public_api;
 mod source;
@@ -25,6 +26,8 @@ enum Command {
     Lines(lines::Args),
     /// Plants random defects in the code that keeps records safe, and prints those that no test finds. Needs cargo-mutants.
     Mutants(mutants::Args),
+    /// Builds the packages for Python, the JVM and Node for this machine, and prints how to install them.
+    Packages(packages::Args),
     /// Plants known defects in a copy of the client and the broker. Fails if the simulation does not find one of them.
     Planted(planted::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
@@ -39,6 +42,7 @@ fn main() -> std::process::ExitCode {
         Command::Behaviours => behaviours::run(),
         Command::Lines(args) => lines::run(&args),
         Command::Mutants(args) => mutants::run(&args),
+        Command::Packages(args) => packages::run(&args),
         Command::Planted(args) => planted::run(&args),
         Command::Tidy => tidy::run(),
     };

@@ -9,16 +9,10 @@
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
+  <!-- packages/test sets milena.repository and milena.version. -->
+  <repositories><repository><id>milena</id><url>${milena.repository}</url></repository></repositories>
   <dependencies>
-    <!-- The two jars, from files. packages/test puts them into lib/, and sets the two properties. -->
-    <dependency>
-      <groupId>milena</groupId><artifactId>milena-kafka</artifactId><version>${milena.version}</version>
-      <scope>system</scope><systemPath>${maven.multiModuleProjectDirectory}/lib/milena-kafka-${milena.version}.jar</systemPath>
-    </dependency>
-    <dependency>
-      <groupId>milena</groupId><artifactId>milena-kafka-command</artifactId><version>${milena.version}</version>
-      <scope>system</scope><systemPath>${maven.multiModuleProjectDirectory}/lib/milena-kafka-${milena.version}-${milena.platform}.jar</systemPath>
-    </dependency>
+    <dependency><groupId>milena</groupId><artifactId>milena-kafka</artifactId><version>${milena.version}</version><scope>test</scope></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.4.0</version></dependency>
     <dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId><scope>test</scope></dependency>
     <dependency><groupId>org.junit.platform</groupId><artifactId>junit-platform-launcher</artifactId><scope>test</scope></dependency>
