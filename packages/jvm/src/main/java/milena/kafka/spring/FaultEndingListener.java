@@ -1,0 +1,43 @@
+package milena.kafka.spring;
+
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import milena.kafka.KafkaCluster;
+import org.springframework.context.ApplicationContext;
+import org.springframework.test.context.TestContext;
+import org.springframework.test.context.TestExecutionListener;
+
+/**
+ * Ends the faults of a test on the clusters of its application context, which later tests share.
+ */
+final class FaultEndingListener implements TestExecutionListener {
+  private static final String ATTRIBUTE = FaultEndingListener.class.getName();
+
+  @Override
+  public void beforeTestMethod(TestContext test) {
+    if (!test.hasApplicationContext()) {
+      return;
+    }
+    ApplicationContext context = test.getApplicationContext();
+    List<KafkaCluster> clusters =
+        new ArrayList<>(context.getBeansOfType(KafkaCluster.class, false, false).values());
+    // Without spring-kafka-test, the class of the broker cannot even be loaded.
+    if (BrokerReplacement.isInstalled()) {
+      for (MilenaKafkaBroker broker :
+          context.getBeansOfType(MilenaKafkaBroker.class, false, false).values()) {
+        clusters.add(broker.cluster);
+      }
+    }
+    clusters.removeIf(cluster -> cluster == null || !cluster.isRunning());
+    clusters.forEach(KafkaCluster::beginTest);
+    test.setAttribute(ATTRIBUTE, clusters.toArray(KafkaCluster[]::new));
+  }
+
+  @Override
+  public void afterTestMethod(TestContext test) {
+    if (test.removeAttribute(ATTRIBUTE) instanceof KafkaCluster[] clusters) {
+      Arrays.stream(clusters).filter(KafkaCluster::isRunning).forEach(KafkaCluster::endTest);
+    }
+  }
+}
