@@ -10,6 +10,7 @@ use milena_control::{
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::faults::{apply, control_error};
@@ -37,11 +38,18 @@ pub(crate) struct Executor {
     cluster: Weak<EmbeddedCluster>,
     fsync: FsyncPolicy,
     journal: Mutex<FaultJournal>,
+    /// Has a receiver for each fault that is being applied, and so is not in the journal yet. A clean shutdown takes a while.
+    beginning_faults: watch::Sender<()>,
 }
 
 impl Executor {
     pub(crate) fn new(cluster: &Arc<EmbeddedCluster>, fsync: FsyncPolicy) -> Arc<Self> {
-        Arc::new(Self { cluster: Arc::downgrade(cluster), fsync, journal: Mutex::default() })
+        Arc::new(Self {
+            cluster: Arc::downgrade(cluster),
+            fsync,
+            journal: Mutex::default(),
+            beginning_faults: watch::Sender::new(()),
+        })
     }
 
     pub(super) fn cluster(&self) -> Result<Arc<EmbeddedCluster>, ControlError> {
@@ -115,6 +123,7 @@ impl Executor {
         for_ms: Option<u64>,
     ) -> ControlResult {
         self.journal.lock().check_room()?;
+        let _beginning = self.beginning_faults.subscribe();
         let began_at = now_ms();
         let guard = apply(cluster, &command).await?;
         let is_unseen = self.fsync == FsyncPolicy::Os && matches!(command, Command::FsyncFails { .. });
@@ -143,6 +152,10 @@ impl Executor {
     }
 
     async fn end_test(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
+        // A test can time out while its last fault begins. If other faults keep that one from finishing, they must still end.
+        if !self.beginning_faults.is_closed() {
+            let _ = tokio::time::timeout(WAIT_TIMEOUT, self.beginning_faults.closed()).await;
+        }
         let Some(cleanup) = self.journal.lock().end_test() else { return Ok(()) };
         for scenario in &cleanup.scenarios {
             scenario.send_replace(());

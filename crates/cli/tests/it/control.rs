@@ -426,6 +426,16 @@ fn control_10_end_of_a_test_cancels_its_scenario() {
 }
 
 #[test]
+fn control_10_end_of_a_test_ends_a_fault_that_is_still_beginning() {
+    let sandbox = Sandbox::new();
+    let mut cluster = StdioCluster::start(&sandbox, "--memory --brokers 3 --topic t");
+    cluster.send(&json!({ "id": "stop", "command": "stop", "broker": 2 }));
+    cluster.ok(&json!({ "command": "end-test" }));
+    assert_eq!(cluster.receive("stop")["ok"], true);
+    assert_recovered(&mut cluster);
+}
+
+#[test]
 fn control_11_deleted_topic_comes_back_empty_and_is_no_loss() {
     let sandbox = Sandbox::new();
     let mut cluster = StdioCluster::start(&sandbox, "--memory --brokers 3");
