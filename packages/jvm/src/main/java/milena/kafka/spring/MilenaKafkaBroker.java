@@ -22,6 +22,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
+import java.util.regex.Pattern;
 import milena.kafka.KafkaCluster;
 import org.apache.kafka.clients.admin.AdminClient;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -40,6 +41,7 @@ public abstract class MilenaKafkaBroker implements EmbeddedKafkaBroker {
   protected static final System.Logger LOG = System.getLogger(MilenaKafkaBroker.class.getName());
 
   private static final Duration ASSIGNMENT_TIMEOUT = Duration.ofMinutes(1);
+  private static final Pattern LISTENER_PORT = Pattern.compile(":([1-9]\\d*)\\s*(,|$)");
 
   // Some tests read these fields by reflection, so they have the names that they have in Spring.
   private final int count;
@@ -137,11 +139,15 @@ public abstract class MilenaKafkaBroker implements EmbeddedKafkaBroker {
     KafkaCluster described = new KafkaCluster().withBrokers(count);
     topics.forEach(
         topic -> described.withArgs("--topic=" + topic + ":" + partitionsPerTopic + ":" + count));
-    if (!brokerProperties.containsKey("listeners")) {
-      described.withPort(firstPort());
-      if (!brokerProperties.containsKey("advertised.listeners")) {
-        described.withArgs("--advertise=" + host);
-      }
+    try {
+      useFixedPorts(described);
+    } catch (IllegalStateException unusable) {
+      handleUnusablePorts(unusable);
+      described.withPort(0);
+    }
+    if (!brokerProperties.containsKey("listeners")
+        && !brokerProperties.containsKey("advertised.listeners")) {
+      described.withArgs("--advertise=" + host);
     }
     // Kafka ignores a setting that it does not know, so existing tests are full of them. Milena
     // does that only for the settings in a file.
@@ -156,24 +162,40 @@ public abstract class MilenaKafkaBroker implements EmbeddedKafkaBroker {
     }
   }
 
+  /** Fails the start. If a subclass returns instead, the system chooses the ports. */
+  protected void handleUnusablePorts(IllegalStateException cause) {
+    throw cause;
+  }
+
   /**
-   * Returns the port of the first broker, or 0 for any. Throws if the chosen ports cannot be used.
+   * Throws if the ports in {@code listeners}, or else those of {@link #kafkaPorts}, cannot be used.
    */
-  protected int firstPort() {
-    if (Arrays.stream(kafkaPorts).allMatch(port -> port == 0)) {
-      return 0;
+  private void useFixedPorts(KafkaCluster described) {
+    Object listeners = brokerProperties.get("listeners");
+    if (listeners != null) {
+      LISTENER_PORT
+          .matcher(listeners.toString())
+          .results()
+          .forEach(port -> checkFree(Integer.parseInt(port.group(1))));
+    } else if (Arrays.stream(kafkaPorts).anyMatch(port -> port != 0)) {
+      for (int index = 0; index < count; index++) {
+        Assert.state(
+            kafkaPorts[index] == kafkaPorts[0] + index,
+            "Milena's brokers need consecutive ports, not " + Arrays.toString(kafkaPorts));
+      }
+      checkFree(kafkaPorts[0]);
+      described.withPort(kafkaPorts[0]);
     }
-    for (int index = 0; index < count; index++) {
-      Assert.state(
-          kafkaPorts[index] == kafkaPorts[0] + index,
-          "Milena's brokers need consecutive ports, not " + Arrays.toString(kafkaPorts));
+  }
+
+  private void checkFree(int firstPort) {
+    for (int port = firstPort; port < firstPort + count; port++) {
       try {
-        new ServerSocket(kafkaPorts[index], 1, InetAddress.getByName(LOOPBACK)).close();
+        new ServerSocket(port, 1, InetAddress.getByName(LOOPBACK)).close();
       } catch (IOException error) {
-        throw new IllegalStateException("The port " + kafkaPorts[index] + " is not free", error);
+        throw new IllegalStateException("The port " + port + " is not free", error);
       }
     }
-    return kafkaPorts[0];
   }
 
   /** Returns the user's settings, on top of those that a test can expect from Spring's broker. */

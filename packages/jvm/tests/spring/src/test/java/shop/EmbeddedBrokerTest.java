@@ -60,6 +60,10 @@ class EmbeddedBrokerTest {
     int port;
     try (ServerSocket taken = new ServerSocket(0)) {
       port = taken.getLocalPort();
+      String listeners = "PLAINTEXT://localhost:" + port;
+      assertThat(
+              addressOf(new EmbeddedKafkaKraftBroker(1, 1).brokerProperty("listeners", listeners)))
+          .doesNotEndWith(":" + port);
       assertThat(addressOf(new EmbeddedKafkaKraftBroker(1, 1).kafkaPorts(port)))
           .doesNotEndWith(":" + port);
     }

@@ -15,17 +15,11 @@ public class EmbeddedKafkaKraftBroker extends MilenaKafkaBroker {
   }
 
   /**
-   * Spring's class ignores its ports, so a suite can have two cached contexts that ask for the same
-   * one.
+   * Spring's class ignores fixed ports, so a suite can have two cached contexts that ask for the
+   * same one.
    */
   @Override
-  protected int firstPort() {
-    try {
-      return super.firstPort();
-    } catch (IllegalStateException unusable) {
-      LOG.log(
-          System.Logger.Level.WARNING, unusable.getMessage() + ", so the system chooses the ports");
-      return 0;
-    }
+  protected void handleUnusablePorts(IllegalStateException cause) {
+    LOG.log(System.Logger.Level.WARNING, cause.getMessage() + ", so the system chooses the ports");
   }
 }
