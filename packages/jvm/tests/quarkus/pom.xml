@@ -19,7 +19,7 @@
   <dependencyManagement>
     <dependencies>
       <dependency>
-        <groupId>io.quarkus.platform</groupId><artifactId>quarkus-bom</artifactId><version>3.39.5</version>
+        <groupId>io.quarkus.platform</groupId><artifactId>quarkus-bom</artifactId><version>3.33.2</version>
         <type>pom</type><scope>import</scope>
       </dependency>
     </dependencies>
