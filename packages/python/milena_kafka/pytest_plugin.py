@@ -9,6 +9,9 @@ import pytest
 from . import _process
 from ._cluster import KafkaCluster, wait
 
+# The clusters that were running before a test, and so are shared with other tests.
+SHARED = pytest.StashKey[set[_process.BrokerProcess]]()
+
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
@@ -53,7 +56,7 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
 
 
 @pytest.fixture(autouse=True)
-def _end_kafka_faults() -> Iterator[None]:
+def _end_kafka_faults(request: pytest.FixtureRequest) -> Iterator[None]:
     """Ends the faults of a test on each cluster that outlives it, including those in the user's own fixtures.
 
     pytest sets this up after all fixtures with a wider scope, so their faults stay. It tears this down after the
@@ -65,9 +68,21 @@ def _end_kafka_faults() -> Iterator[None]:
         with suppress(_process.ClusterError):
             wait(process.send("begin-test", {}, dict))
             alive.add(process)
+    request.node.stash[SHARED] = alive
     yield
+    end_tests(_process.running - (earlier - alive))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Also ends the faults before the user's fixtures are torn down, because those may need a working cluster."""
+    if shared := item.stash.get(SHARED, None):
+        item.addfinalizer(lambda: end_tests(shared & _process.running))
+
+
+def end_tests(processes: set[_process.BrokerProcess]) -> None:
     with ExitStack() as recoveries:
-        for process in _process.running - (earlier - alive):
+        for process in processes:
             recoveries.callback(end_test, process)
 
 

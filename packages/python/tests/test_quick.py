@@ -202,14 +202,16 @@ def test_shared_cluster_has_options_and_forgets_faults(pytester: pytest.Pytester
         def kafka_session_options(): return {"brokers": 1}
         @pytest.fixture(scope="module")
         def slow(kafka_session): kafka_session.delay(1, 0.001)
+        @pytest.fixture
+        def orders(kafka_session):
+            yield kafka_session.create_topic("orders")
+            kafka_session.delete_topic("orders")
         @pytest.mark.parametrize("run", [1, 2])
-        def test_leaves_a_fault(kafka_session, slow, run):
+        def test_leaves_a_fault(kafka_session, slow, orders, run):
             [broker] = kafka_session.request("status")["brokers"]
             assert (broker["state"], broker["faults"]) == ("running", ["delayed by 1ms"])
-            kafka_session.create_topic("orders")
             kafka_session.produce("orders", "ada", "tea")
             assert [(one.key, one.value) for one in kafka_session.records("orders")] == [(b"ada", b"tea")]
-            kafka_session.delete_topic("orders")
             kafka_session.kill(1)
     """
     pytester.makepyfile(tests)

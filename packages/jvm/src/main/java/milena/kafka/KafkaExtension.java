@@ -2,6 +2,7 @@ package milena.kafka;
 
 import java.lang.reflect.Field;
 import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
@@ -20,7 +21,10 @@ import org.junit.platform.commons.support.ModifierSupport;
  * </pre>
  */
 public final class KafkaExtension
-    implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback {
+    implements BeforeAllCallback,
+        BeforeEachCallback,
+        AfterTestExecutionCallback,
+        AfterEachCallback {
   private final KafkaCluster cluster;
 
   /** Takes a cluster. If you have started it yourself, the extension never stops it. */
@@ -49,6 +53,11 @@ public final class KafkaExtension
     } else {
       startFor(context);
     }
+  }
+
+  @Override
+  public void afterTestExecution(ExtensionContext context) {
+    ScopedCluster.endFaultsSoFar(context, cluster);
   }
 
   @Override

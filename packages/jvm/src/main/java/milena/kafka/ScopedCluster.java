@@ -24,6 +24,15 @@ record ScopedCluster(KafkaCluster cluster)
     }
   }
 
+  /** Ends the faults before {@code @AfterEach}, which may need a working cluster to clean up. */
+  static void endFaultsSoFar(ExtensionContext test, KafkaCluster cluster) {
+    RunningTest running = test.getStore(NAMESPACE).remove(cluster, RunningTest.class);
+    if (running != null) {
+      running.close();
+      endFaultsWith(test, cluster);
+    }
+  }
+
   private record RunningTest(KafkaCluster cluster)
       implements AutoCloseable, ExtensionContext.Store.CloseableResource {
     RunningTest {

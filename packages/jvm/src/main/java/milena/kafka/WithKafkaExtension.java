@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionConfigurationException;
@@ -25,6 +26,7 @@ final class WithKafkaExtension
     implements BeforeAllCallback,
         TestInstancePreConstructCallback,
         BeforeEachCallback,
+        AfterTestExecutionCallback,
         AfterEachCallback,
         ParameterResolver {
 
@@ -77,6 +79,11 @@ final class WithKafkaExtension
         field.set(instance, cluster);
       }
     }
+  }
+
+  @Override
+  public void afterTestExecution(ExtensionContext context) {
+    current(context).ifPresent(cluster -> ScopedCluster.endFaultsSoFar(context, cluster));
   }
 
   @Override

@@ -6,6 +6,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import milena.kafka.KafkaCluster;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -28,10 +29,12 @@ final class ConnectionCustomizerFactory implements ContextCustomizerFactory {
     return new Customizer(annotatedFields(testClass));
   }
 
-  private static Set<Field> annotatedFields(Class<?> testClass) {
+  static Set<Field> annotatedFields(Class<?> testClass) {
     Set<Field> fields = new HashSet<>();
-    ReflectionUtils.doWithFields(
-        testClass, fields::add, field -> field.isAnnotationPresent(KafkaConnection.class));
+    // Only `getFields` has the constants of interfaces, and only `doWithFields` the private fields.
+    fields.addAll(List.of(testClass.getFields()));
+    ReflectionUtils.doWithFields(testClass, fields::add);
+    fields.removeIf(field -> !field.isAnnotationPresent(KafkaConnection.class));
     if (TestContextAnnotationUtils.searchEnclosingClass(testClass)) {
       fields.addAll(annotatedFields(testClass.getEnclosingClass()));
     }
@@ -46,7 +49,7 @@ final class ConnectionCustomizerFactory implements ContextCustomizerFactory {
     public void customizeContext(
         ConfigurableApplicationContext context, MergedContextConfiguration configuration) {
       for (Field field : fields) {
-        KafkaCluster cluster = clusterIn(field);
+        KafkaCluster cluster = clusterIn(field).orElseThrow(() -> unusable(field));
         connect(context, cluster);
         // Spring does not close a singleton that it has not created, so other contexts can use it
         // too.
@@ -63,13 +66,17 @@ final class ConnectionCustomizerFactory implements ContextCustomizerFactory {
     }
   }
 
-  private static KafkaCluster clusterIn(Field field) {
+  static Optional<KafkaCluster> clusterIn(Field field) {
     ReflectionUtils.makeAccessible(field);
     if (Modifier.isStatic(field.getModifiers())
         && ReflectionUtils.getField(field, null) instanceof KafkaCluster cluster) {
-      return cluster;
+      return Optional.of(cluster);
     }
-    throw new IllegalStateException(
+    return Optional.empty();
+  }
+
+  private static IllegalStateException unusable(Field field) {
+    return new IllegalStateException(
         "@KafkaConnection needs a static field that holds a KafkaCluster, such as `static final KafkaCluster kafka = new KafkaCluster()`, but is on "
             + field);
   }
@@ -77,8 +84,6 @@ final class ConnectionCustomizerFactory implements ContextCustomizerFactory {
   private static void connect(ConfigurableApplicationContext context, KafkaCluster cluster) {
     var sources = context.getEnvironment().getPropertySources();
     String sourceName = KafkaConnection.class.getName();
-    Assert.state(
-        !sources.contains(sourceName), "an application can have only one @KafkaConnection");
     Map<String, Object> client = cluster.start().getClientProperties();
     // A test must not reach the brokers of production, even if the application names them for one
     // kind of client.
@@ -90,6 +95,11 @@ final class ConnectionCustomizerFactory implements ContextCustomizerFactory {
     if (cluster.hasSchemaRegistry()) {
       properties.put("spring.kafka.properties.schema.registry.url", cluster.getSchemaRegistryUrl());
     }
+    // In a hierarchy of contexts, a child has the properties of its parent, for the same cluster.
+    var earlier = sources.get(sourceName);
+    Assert.state(
+        earlier == null || earlier.getSource().equals(properties),
+        "an application can have only one @KafkaConnection");
     sources.addFirst(new MapPropertySource(sourceName, properties));
   }
 }

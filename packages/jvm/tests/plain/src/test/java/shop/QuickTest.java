@@ -37,6 +37,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.RepetitionInfo;
 import org.junit.jupiter.api.Test;
@@ -327,9 +328,13 @@ class QuickTest {
       assertEquals(
           run.getCurrentRepetition() - 1, extension.cluster().produce("orders", "a", "b").offset());
       kafka.createTopic("scratch", 1);
-      kafka.deleteTopic("scratch");
       kafka.kill(1);
       extension.cluster().pause(1);
+    }
+
+    @AfterEach
+    void cleanUpNeedsTheBroker() {
+      kafka.deleteTopic("scratch");
     }
   }
 

@@ -1,5 +1,6 @@
 package milena.kafka.spring;
 
+import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -9,10 +10,21 @@ import org.springframework.test.context.TestContext;
 import org.springframework.test.context.TestExecutionListener;
 
 /**
- * Ends the faults of a test on the clusters of its application context, which later tests share.
+ * Starts the cluster of a test class, and ends the faults of each test on the clusters of its
+ * application context, which later tests share.
  */
-final class FaultEndingListener implements TestExecutionListener {
-  private static final String ATTRIBUTE = FaultEndingListener.class.getName();
+final class ClusterListener implements TestExecutionListener {
+  private static final String ATTRIBUTE = ClusterListener.class.getName();
+
+  /**
+   * Like a container, the cluster already runs in {@code @BeforeAll}, before the context exists.
+   */
+  @Override
+  public void beforeTestClass(TestContext test) {
+    for (Field field : ConnectionCustomizerFactory.annotatedFields(test.getTestClass())) {
+      ConnectionCustomizerFactory.clusterIn(field).ifPresent(KafkaCluster::start);
+    }
+  }
 
   @Override
   public void beforeTestMethod(TestContext test) {
@@ -32,6 +44,13 @@ final class FaultEndingListener implements TestExecutionListener {
     clusters.removeIf(cluster -> cluster == null || !cluster.isRunning());
     clusters.forEach(KafkaCluster::beginTest);
     test.setAttribute(ATTRIBUTE, clusters.toArray(KafkaCluster[]::new));
+  }
+
+  /** Ends the faults before {@code @AfterEach}, which may need a working cluster to clean up. */
+  @Override
+  public void afterTestExecution(TestContext test) {
+    afterTestMethod(test);
+    beforeTestMethod(test);
   }
 
   @Override
