@@ -29,12 +29,12 @@ pub(super) fn build(builder: &Builder) -> Result<String> {
     write_command(builder)?;
     write_libraries(builder)?;
     let folder = builder.out.join("maven").to_string_lossy().replace('\\', "/").replace(' ', "%20");
-    let url = format!("file:///{}", folder.trim_start_matches('/'));
+    let folder = folder.trim_start_matches('/');
     Ok(format!(
         r#"In pom.xml:
 
     <repositories>
-      <repository><id>milena</id><url>{url}</url></repository>
+      <repository><id>milena</id><url>file:///{folder}</url></repository>
     </repositories>
     <dependencies>
       <dependency>
@@ -44,7 +44,7 @@ pub(super) fn build(builder: &Builder) -> Result<String> {
 
 Or in build.gradle or build.gradle.kts:
 
-    repositories {{ maven {{ url = uri("{url}") }} }}
+    repositories {{ maven {{ url = uri("file:///{folder}") }} }}
     dependencies {{ testImplementation("{GROUP}:{CORE}:{VERSION}") }}
 
 With Spring, use {SPRING} instead of {CORE}."#

@@ -38,6 +38,9 @@ const FOREIGN_ADDRESSES: [&str; 8] = [
     concat!("npx ", "milena"),
 ];
 
+/// How a POM names the local folder that `cargo xtask packages` writes, which is no registry.
+const OWN_MAVEN_FOLDER: &str = "<repository><id>milena</id><url>file:";
+
 /// Adds all violations in the file `name` to `faults`, with their lines.
 ///
 /// # Errors
@@ -47,7 +50,8 @@ pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<
         for path in MACHINE_PATHS.iter().filter(|path| line.contains(**path)) {
             faults.push(format!("{name}:{number}: path of a local machine ({path}…)"));
         }
-        for registry in REGISTRIES.iter().filter(|registry| line.contains(**registry)) {
+        let remote = line.replace(OWN_MAVEN_FOLDER, "");
+        for registry in REGISTRIES.iter().filter(|registry| remote.contains(**registry)) {
             faults.push(format!("{name}:{number}: name of a package registry or mirror ({registry})"));
         }
         for address in FOREIGN_ADDRESSES.iter().filter(|address| line.contains(**address)) {

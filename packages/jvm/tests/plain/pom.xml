@@ -10,7 +10,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <!-- packages/test sets milena.repository and milena.version. -->
-  <repositories><repository><id>milena</id><url>${milena.repository}</url></repository></repositories>
+  <repositories><repository><id>milena</id><url>file:${milena.repository}</url></repository></repositories>
   <dependencies>
     <dependency><groupId>milena</groupId><artifactId>milena-kafka</artifactId><version>${milena.version}</version><scope>test</scope></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.4.0</version></dependency>

@@ -10,7 +10,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <!-- packages/test sets milena.repository and milena.version. -->
-  <repositories><repository><id>milena</id><url>${milena.repository}</url></repository></repositories>
+  <repositories><repository><id>milena</id><url>file:${milena.repository}</url></repository></repositories>
   <dependencies>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-messaging-kafka</artifactId></dependency>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-junit</artifactId><scope>test</scope></dependency>

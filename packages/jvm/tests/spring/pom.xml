@@ -10,7 +10,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <!-- packages/test sets milena.repository and milena.version. -->
-  <repositories><repository><id>milena</id><url>${milena.repository}</url></repository></repositories>
+  <repositories><repository><id>milena</id><url>file:${milena.repository}</url></repository></repositories>
   <dependencies>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${boot.starter}</artifactId></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId></dependency>
