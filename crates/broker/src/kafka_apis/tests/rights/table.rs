@@ -221,7 +221,12 @@ async fn topics(table: &mut RightsTable) {
             &[on_topic(Delete, "new")],
         )
         .await;
-    table.needs(..6, delete_topic("new"), &[on_topic(Delete, "new")]).await;
+    for version in served::<DeleteTopicsRequest>().filter(|version| *version < 6) {
+        // As in Kafka, a client that may describe a missing topic learns that it is missing, whatever else it may do.
+        let name = format!("new-{version}");
+        table.ask(7, &create_topic(&name, 1), everything()).await;
+        table.needs(version..=version, delete_topic(&name), &[on_topic(Delete, &name)]).await;
+    }
     for (resource_type, name, acl) in [
         (2, "t", on_topic(DescribeConfigs, "t")),
         (4, "1", on_cluster(DescribeConfigs)),
