@@ -8,7 +8,7 @@ use milena_protocol::ApiKey;
 
 use super::{ClusterError, EmbeddedCluster};
 use crate::BrokerError;
-use crate::faults::journal::Hindrance;
+use crate::faults::journal::FaultScope;
 use crate::faults::{
     FaultGuard, Intercept, InterceptAction, MachineFault, MockedPartition, NetFault, Throttle, Undo,
 };
@@ -37,7 +37,11 @@ impl EmbeddedCluster {
     /// [`ClusterError::UnknownBroker`].
     pub fn black_hole(&self, id: i32) -> Result<FaultGuard, ClusterError> {
         self.member(id)?;
-        Ok(self.net_fault_as(format!("black hole {id}"), Hindrance::BlackHole(id), [NetFault::BlackHole(id)]))
+        Ok(self.net_fault_as(
+            format!("black hole {id}"),
+            FaultScope::BlackHole(id),
+            [NetFault::BlackHole(id)],
+        ))
     }
 
     /// Cuts the connection between two brokers: they cannot replicate from each other, and if one is the controller, the other gets no
@@ -163,9 +167,9 @@ impl EmbeddedCluster {
                 format!("an intercept of {api} cannot select a topic: that works for {apis}")
             }
             _ => {
-                let hindrance =
-                    intercept.on_broker().map_or(Hindrance::AllBrokers, |id| Hindrance::Brokers(vec![id]));
-                return self.intercept_as(intercept.describe(&action), hindrance, intercept, action);
+                let scope =
+                    intercept.on_broker().map_or(FaultScope::AllBrokers, |id| FaultScope::Brokers(vec![id]));
+                return self.intercept_as(intercept.describe(&action), scope, intercept, action);
             }
         };
         Err(BrokerError::InvalidConfig(reason).into())
@@ -186,10 +190,10 @@ impl EmbeddedCluster {
             );
         }
         self.journal.excuse_members(|name| name.id == client_id);
-        let (what, hindrance) = (format!("cut client {client_id}"), Hindrance::Client(client_id.to_owned()));
+        let (what, scope) = (format!("cut client {client_id}"), FaultScope::Client(client_id.to_owned()));
         self.intercept_as(
             what,
-            hindrance,
+            scope,
             Intercept::on_all_apis().client_id(client_id),
             InterceptAction::lose_request(),
         )
@@ -198,7 +202,7 @@ impl EmbeddedCluster {
     pub(super) fn intercept_as(
         &self,
         what: String,
-        hindrance: Hindrance,
+        scope: FaultScope,
         intercept: Intercept,
         action: InterceptAction,
     ) -> Result<FaultGuard, ClusterError> {
@@ -210,19 +214,19 @@ impl EmbeddedCluster {
                 intercepts.end(id);
             }
         });
-        Ok(self.guard(what, hindrance, vec![undo], Some(hits)))
+        Ok(self.guard(what, scope, vec![undo], Some(hits)))
     }
 
     /// Records a fault that has begun in the journal and in the log, and returns its guard.
     pub(super) fn guard(
         &self,
         what: String,
-        hindrance: Hindrance,
+        scope: FaultScope,
         mut undo: Vec<Undo>,
         hits: Option<Arc<AtomicU64>>,
     ) -> FaultGuard {
         let (number, journal) =
-            (self.journal.begin_fault(what.clone(), hindrance), Arc::downgrade(&self.journal));
+            (self.journal.begin_fault(what.clone(), scope), Arc::downgrade(&self.journal));
         undo.push(Box::new(move || {
             if let Some(journal) = journal.upgrade() {
                 journal.end_faults(|active, _| active == number);
@@ -233,9 +237,9 @@ impl EmbeddedCluster {
 
     /// Records that a broker is killed, stopped or paused, or with `None` that it runs again.
     pub(super) fn record_state(&self, id: i32, state: Option<&str>) {
-        self.journal.end_faults(|_, fault| fault.hindrance == Hindrance::NotRunning(id));
+        self.journal.end_faults(|_, fault| fault.scope == FaultScope::NotRunning(id));
         if let Some(state) = state {
-            self.journal.begin_fault(format!("{state} {id}"), Hindrance::NotRunning(id));
+            self.journal.begin_fault(format!("{state} {id}"), FaultScope::NotRunning(id));
         }
     }
 
@@ -255,7 +259,7 @@ impl EmbeddedCluster {
         self.network.heal(Some(id));
         self.intercepts.heal(Some(id));
         self.journal.end_faults(|_, fault| {
-            fault.hindrance != Hindrance::NotRunning(id) && fault.hindrance.brokers().contains(&id)
+            fault.scope != FaultScope::NotRunning(id) && fault.scope.brokers().contains(&id)
         });
         Ok(())
     }
@@ -267,7 +271,7 @@ impl EmbeddedCluster {
         for member in self.members.values() {
             member.faults.machine.heal();
         }
-        self.journal.end_faults(|_, fault| !matches!(fault.hindrance, Hindrance::NotRunning(_)));
+        self.journal.end_faults(|_, fault| !matches!(fault.scope, FaultScope::NotRunning(_)));
     }
 
     /// Descriptions of a broker's active faults.
@@ -299,7 +303,7 @@ impl EmbeddedCluster {
                 machine.end(fault);
             }
         });
-        Ok(self.guard(what, Hindrance::Brokers(vec![id]), vec![undo], None))
+        Ok(self.guard(what, FaultScope::Brokers(vec![id]), vec![undo], None))
     }
 
     fn net_fault(
@@ -308,13 +312,13 @@ impl EmbeddedCluster {
         brokers: &[i32],
         faults: impl IntoIterator<Item = NetFault>,
     ) -> FaultGuard {
-        self.net_fault_as(what, Hindrance::Brokers(brokers.to_vec()), faults)
+        self.net_fault_as(what, FaultScope::Brokers(brokers.to_vec()), faults)
     }
 
     pub(super) fn net_fault_as(
         &self,
         what: String,
-        hindrance: Hindrance,
+        scope: FaultScope,
         faults: impl IntoIterator<Item = NetFault>,
     ) -> FaultGuard {
         let undo = |fault| -> Undo {
@@ -325,6 +329,6 @@ impl EmbeddedCluster {
                 }
             })
         };
-        self.guard(what, hindrance, faults.into_iter().map(undo).collect(), None)
+        self.guard(what, scope, faults.into_iter().map(undo).collect(), None)
     }
 }

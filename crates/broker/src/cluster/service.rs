@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 
 use super::{ClusterError, EmbeddedCluster, NewRecord, Plays, StoredRecord};
 use crate::BrokerError;
-use crate::faults::journal::Hindrance;
+use crate::faults::journal::FaultScope;
 use crate::faults::{FaultGuard, FaultyListener, Host, NetFault};
 
 /// The id of the first service in the network. Further ones count down, so that no broker has their ids.
@@ -162,7 +162,7 @@ impl EmbeddedCluster {
     /// The cluster does not have the service.
     pub fn black_hole_service(&self, name: &str) -> Result<FaultGuard, ClusterError> {
         let fault = NetFault::BlackHole(self.service(name)?.host_id);
-        Ok(self.net_fault_as(format!("black hole {name}"), Hindrance::AllBrokers, [fault]))
+        Ok(self.net_fault_as(format!("black hole {name}"), FaultScope::AllBrokers, [fault]))
     }
 
     /// Like [`delay`](Self::delay), for a service.
@@ -171,7 +171,7 @@ impl EmbeddedCluster {
     /// The cluster does not have the service.
     pub fn delay_service(&self, name: &str, by: Duration) -> Result<FaultGuard, ClusterError> {
         let fault = NetFault::Delay(self.service(name)?.host_id, by);
-        Ok(self.net_fault_as(format!("delay {name} by {by:?}"), Hindrance::AllBrokers, [fault]))
+        Ok(self.net_fault_as(format!("delay {name} by {by:?}"), FaultScope::AllBrokers, [fault]))
     }
 
     fn service(&self, name: &str) -> Result<&RunningService, BrokerError> {

@@ -42,10 +42,10 @@ async fn handle(
     {
         request.member_id = random_uuid().to_string();
     }
-    if let Some(witness) = context.witness() {
+    if let Some(recorder) = context.recorder() {
         let must_leave = request.member_epoch >= 0 && request.instance_id.is_none();
         let timeout = context.broker.config.groups.consumer.session_timeout.value;
-        witness.record_member(&request.group_id, &request.member_id, Some(timeout), must_leave);
+        recorder.record_member(&request.group_id, &request.member_id, Some(timeout), must_leave);
     }
     let heartbeat = ConsumerHeartbeat {
         request,

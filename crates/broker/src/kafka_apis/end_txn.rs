@@ -19,8 +19,8 @@ const EPOCH_BUMP_VERSION: i16 = 5;
 async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnResponse {
     match end_transaction(context, &request).await {
         Ok(next) => {
-            if let Some(witness) = context.witness() {
-                witness.record_end_of_transaction(&request.transactional_id, request.producer_id);
+            if let Some(recorder) = context.recorder() {
+                recorder.record_end_of_transaction(&request.transactional_id, request.producer_id);
             }
             EndTxnResponse { producer_id: next.id, producer_epoch: next.epoch, ..Default::default() }
         }

@@ -33,7 +33,7 @@ use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::{QuotaType, ReplicaSelector};
 use crate::faults::MockedPartition;
-use crate::faults::journal::{Deed, JournalPartition, SeenFetch, Witness};
+use crate::faults::journal::{ClientAction, JournalPartition, JournalRecorder, SeenFetch};
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
 use crate::replica_manager::fetch_session::{
@@ -189,7 +189,7 @@ struct FetchParams {
     listener: Arc<str>,
     replicas: Arc<ReplicaManager>,
     rights: Rights,
-    witness: Option<Witness>,
+    recorder: Option<JournalRecorder>,
 }
 
 /// The result of one read of all partitions that are due.
@@ -235,22 +235,22 @@ impl FetchParams {
             broker: context.broker.clone(),
             listener: context.session.listener.clone(),
             rights,
-            witness: context.witness().filter(|_| replica_id < 0),
+            recorder: context.recorder().filter(|_| replica_id < 0),
             replicas: context.broker.replica_manager.clone(),
         }
     }
 
     /// Records the client's positions, and the offsets of the records in `reads`.
     fn record_in_journal(&self, partitions: &CachedPartitions, reads: &[PartitionRead]) {
-        let Some(witness) = &self.witness else { return };
+        let Some(recorder) = &self.recorder else { return };
         for ((_, cached), PartitionRead { data, .. }) in partitions.due().zip(reads) {
             let (Ok(partition), from) = (&cached.partition, cached.requested.fetch_offset) else { continue };
             if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
-                witness.record(Deed::PositionLookup);
+                recorder.record(ClientAction::PositionLookup);
             } else if data.error_code.is_ok() && data.diverging_epoch.end_offset < 0 {
                 let last =
                     RecordBatches::new(data.records.clone().unwrap_or_default()).map_while(Result::ok).last();
-                witness.record_fetch(SeenFetch {
+                recorder.record_fetch(SeenFetch {
                     partition: JournalPartition { topic: partition.topic_id(), number: data.partition_index },
                     from,
                     to: last.map_or(from, |batch| batch.header().next_offset()),

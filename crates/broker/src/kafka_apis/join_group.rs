@@ -24,9 +24,9 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
     let version = context.version();
     let millis = |millis: i32| Duration::from_millis(u64::try_from(millis).unwrap_or(0));
     let session_timeout = millis(request.session_timeout_ms);
-    let witness = context.witness();
-    if let (Some(witness), Some(protocol)) = (&witness, request.protocols.first()) {
-        witness.record_assignor(&protocol.name);
+    let recorder = context.recorder();
+    if let (Some(recorder), Some(protocol)) = (&recorder, request.protocols.first()) {
+        recorder.record_assignor(&protocol.name);
     }
     let join = JoinGroup {
         group_id: request.group_id,
@@ -43,13 +43,14 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
-    let witnessed = witness.map(|witness| (witness, join.group_id.clone(), join.instance_id.is_none()));
+    let journal_entry =
+        recorder.map(|recorder| (recorder, join.group_id.clone(), join.instance_id.is_none()));
     let pending = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
         match pending.receive().await {
             Ok(JoinResult::Joined(joined)) => {
-                if let Some((witness, group, must_leave)) = witnessed {
-                    witness.record_member(&group, &joined.member_id, Some(session_timeout), must_leave);
+                if let Some((recorder, group, must_leave)) = journal_entry {
+                    recorder.record_member(&group, &joined.member_id, Some(session_timeout), must_leave);
                 }
                 response(joined, version)
             }

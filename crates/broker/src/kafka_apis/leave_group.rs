@@ -27,9 +27,9 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<R
     } else {
         vec![LeavingMember { member_id: request.member_id, instance_id: None }]
     };
-    if let Some(witness) = context.witness() {
+    if let Some(recorder) = context.recorder() {
         for member in &members {
-            witness.record_member(&request.group_id, &member.member_id, None, false);
+            recorder.record_member(&request.group_id, &member.member_id, None, false);
         }
     }
     let response = context.broker.groups.leave(request.group_id, members.clone()).await;

@@ -110,7 +110,7 @@ use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::ControllerError;
 use crate::error::shorten_message;
-use crate::faults::journal::{ClientName, Deed, Witness};
+use crate::faults::journal::{ClientAction, ClientName, JournalRecorder};
 use crate::faults::{ClientActivity, SelectedRequest};
 use crate::network::{ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler};
 use crate::node::BrokerContext;
@@ -289,11 +289,11 @@ impl KafkaApis {
             && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
         // The name of the library comes with ApiVersions.
         if row.api != ApiKey::ApiVersions
-            && let Some(witness) = context.witness()
+            && let Some(recorder) = context.recorder()
         {
             match row.api {
-                ApiKey::Metadata => witness.record_metadata_request(),
-                ApiKey::OffsetFetch => witness.record(Deed::PositionLookup),
+                ApiKey::Metadata => recorder.record_metadata_request(),
+                ApiKey::OffsetFetch => recorder.record(ClientAction::PositionLookup),
                 _ => {}
             }
         }
@@ -474,12 +474,12 @@ impl RequestContext {
         self.session.activity.get_or_init(|| self.broker.faults.clients.connect(client_id, library))
     }
 
-    /// Returns the journal's witness for this request; `None` if the journal is off, or a broker has sent the request.
-    fn witness(&self) -> Option<Witness> {
+    /// Returns the journal's recorder for this request; `None` if the journal is off, or a broker has sent the request.
+    fn recorder(&self) -> Option<JournalRecorder> {
         if self.session.is_broker {
             return None;
         }
-        self.broker.faults.journal.witness(self.broker.config.node_id, &self.session.trace, || {
+        self.broker.faults.journal.recorder(self.broker.config.node_id, &self.session.trace, || {
             let (library, version) = self.session.software.get().cloned().unwrap_or_default();
             ClientName { id: self.head.client_id.clone().unwrap_or_default(), library, version }
         })

@@ -16,7 +16,7 @@ use milena_security::acl::AclOperation;
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
-use crate::faults::journal::{JournalPartition, Witness};
+use crate::faults::journal::{JournalPartition, JournalRecorder};
 use crate::metadata_cache::TopicMetadata;
 use crate::network::{CloseReason, Reply};
 
@@ -70,9 +70,9 @@ async fn handle(
         supports_member_epochs: version >= MEMBER_EPOCH_VERSION,
     };
 
-    let witnessed = WitnessedCommit::new(&context, &committer, &accepted);
-    if let Some(witness) = context.witness().filter(|_| !committer.member_id.is_empty()) {
-        witness.record_member(
+    let journal_entry = PendingJournalCommit::new(&context, &committer, &accepted);
+    if let Some(recorder) = context.recorder().filter(|_| !committer.member_id.is_empty()) {
+        recorder.record_member(
             &committer.group_id,
             &committer.member_id,
             None,
@@ -81,7 +81,7 @@ async fn handle(
     }
     let response = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
-        if let Err(error) = response.receive().await.map(|()| witnessed.record()) {
+        if let Err(error) = response.receive().await.map(|()| journal_entry.record()) {
             let error = commit_error(error);
 
             for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
@@ -96,22 +96,22 @@ async fn handle(
 
 /// A commit for the journal, until the coordinator has accepted it. Empty if the journal is off.
 #[derive(Default)]
-pub(super) struct WitnessedCommit {
-    witness: Option<Witness>,
+pub(super) struct PendingJournalCommit {
+    recorder: Option<JournalRecorder>,
     group: String,
     is_by_member: bool,
     offsets: Vec<(JournalPartition, i64)>,
 }
 
-impl WitnessedCommit {
+impl PendingJournalCommit {
     pub(super) fn new(
         context: &RequestContext,
         committer: &MemberInGeneration,
         offsets: &[(String, i32, OffsetCommitValue)],
     ) -> Self {
-        let Some(witness) = context.witness() else { return Self::default() };
+        let Some(recorder) = context.recorder() else { return Self::default() };
         Self {
-            witness: Some(witness),
+            recorder: Some(recorder),
             group: committer.group_id.clone(),
             is_by_member: !committer.member_id.is_empty() || context.api == ApiKey::TxnOffsetCommit,
             offsets: each(offsets, |(_, number, value)| {
@@ -121,8 +121,8 @@ impl WitnessedCommit {
     }
 
     pub(super) fn record(self) {
-        if let Some(witness) = self.witness {
-            witness.record_commit(&self.group, self.is_by_member, self.offsets);
+        if let Some(recorder) = self.recorder {
+            recorder.record_commit(&self.group, self.is_by_member, self.offsets);
         }
     }
 }

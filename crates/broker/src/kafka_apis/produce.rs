@@ -30,7 +30,9 @@ use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::QuotaType;
 use crate::coordinator::runtime::ProducerInstance;
 use crate::faults::ClientActivity;
-use crate::faults::journal::{Deed, JournalPartition, Receipt, SeenAppend, SeenResponse, Witness};
+use crate::faults::journal::{
+    ClientAction, JournalPartition, JournalRecorder, Receipt, SeenAppend, SeenResponse,
+};
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
@@ -89,7 +91,7 @@ async fn append(
         version,
         request,
         client,
-        witness: context.witness(),
+        recorder: context.recorder(),
         transaction: None,
         waiting: Vec::new(),
     };
@@ -213,7 +215,7 @@ fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> 
 struct RequestAppender {
     broker: Arc<BrokerContext>,
     client: Option<Arc<ClientActivity>>,
-    witness: Option<Witness>,
+    recorder: Option<JournalRecorder>,
     version: i16,
     request: ProduceRequest,
     waiting: Vec<DelayedProduce>,
@@ -293,7 +295,7 @@ impl RequestAppender {
             name.as_deref().map_err(|code| (*code).into()).and_then(|name| self.authorize(rights, name));
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in topic.partition_data {
-            let header = self.witness.as_ref().and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
+            let header = self.recorder.as_ref().and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
             let result = match &name {
                 _ if data.records.as_ref().is_some_and(has_impossible_header) => Err(AppendRejection::new(
                     ErrorCode::CORRUPT_MESSAGE,
@@ -334,9 +336,9 @@ impl RequestAppender {
         header: &BatchHeader,
         result: &Result<(Arc<Partition>, Appended), AppendRejection>,
     ) -> Option<Arc<Receipt>> {
-        let (witness, acks) = (self.witness.as_ref()?, self.request.acks);
+        let (recorder, acks) = (self.recorder.as_ref()?, self.request.acks);
         match result {
-            Ok((partition, Appended { info, led_since })) => Some(witness.record_append(SeenAppend {
+            Ok((partition, Appended { info, led_since })) => Some(recorder.record_append(SeenAppend {
                 partition: JournalPartition { topic: partition.topic_id(), number },
                 offsets: info.first_offset..=info.last_offset,
                 // An earlier leader may have appended the original of a duplicate.
@@ -353,7 +355,7 @@ impl RequestAppender {
                 let topic = self.broker.metadata_cache.load().topic(topic)?.id;
                 let (partition, records) =
                     (JournalPartition { topic, number }, header.record_count.unsigned_abs());
-                witness.record(Deed::Refusal {
+                recorder.record(ClientAction::Refusal {
                     partition,
                     records: records.into(),
                     acks,

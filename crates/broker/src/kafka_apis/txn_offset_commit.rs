@@ -10,7 +10,7 @@ use milena_protocol::messages::{
 use milena_protocol::records::NO_SEQUENCE;
 use milena_security::acl::AclOperation;
 
-use super::offset_commit::{WitnessedCommit, accept_offset, is_for_coordinator, known_topic};
+use super::offset_commit::{PendingJournalCommit, accept_offset, is_for_coordinator, known_topic};
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::MemberInGeneration;
@@ -104,14 +104,14 @@ async fn commit(
         member_id: request.member_id,
         instance_id: request.group_instance_id,
     };
-    let witnessed = WitnessedCommit::new(context, &committer, &offsets);
+    let journal_entry = PendingJournalCommit::new(context, &committer, &offsets);
     broker
         .groups
         .commit(committer, offsets, Some(TransactionalWrite::Records(producer, check)))
         .await
         .receive()
         .await
-        .map(|()| witnessed.record())
+        .map(|()| journal_entry.record())
 }
 
 fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {

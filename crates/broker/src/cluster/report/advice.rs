@@ -1,4 +1,4 @@
-//! The change that mends a finding, in the words of the client's library.
+//! The change that fixes a finding, in the words of the client's library.
 
 use crate::faults::journal::ClientName;
 

@@ -8,7 +8,7 @@ use super::types::{
 };
 use super::{left_open, reads, stalls, unfinished, writes};
 use crate::cluster::scenario::PlayedScenario;
-use crate::faults::journal::{ClientIndex, Deed};
+use crate::faults::journal::{ClientAction, ClientIndex};
 
 const MAX_STEPS: u64 = 600;
 const MIN_STEP_MS: u64 = 250;
@@ -84,7 +84,8 @@ fn summarize(facts: &Facts) -> (Vec<ClientSummary>, Timeline) {
     let step_of = |at: u64| usize::try_from(at.min(journal.now) / step_ms).unwrap_or(0);
     let mut clients = BTreeMap::<ClientIndex, (ClientSummary, ClientRate)>::new();
     for event in &journal.events {
-        let (Some(client), Deed::Append(_) | Deed::Fetch(_) | Deed::Commit(_)) = (event.client, &event.deed)
+        let (Some(client), ClientAction::Append(_) | ClientAction::Fetch(_) | ClientAction::Commit(_)) =
+            (event.client, &event.action)
         else {
             continue;
         };
@@ -93,26 +94,26 @@ fn summarize(facts: &Facts) -> (Vec<ClientSummary>, Timeline) {
             let rate = ClientRate { client: name.clone(), written: steps.clone(), read: steps };
             (ClientSummary { name, ..ClientSummary::default() }, rate)
         });
-        match &event.deed {
-            Deed::Append(append) if !append.is_duplicate => {
+        match &event.action {
+            ClientAction::Append(append) if !append.is_duplicate => {
                 summary.written += append.records();
                 rate.written[step_of(event.at)] += append.records();
                 summary.acks = Some(append.acks);
                 summary.is_idempotent = append.producer_id >= 0;
                 summary.is_transactional |= append.is_transactional;
             }
-            Deed::Fetch(fetch) => {
+            ClientAction::Fetch(fetch) => {
                 summary.read += fetch.to.abs_diff(fetch.from);
                 rate.read[step_of(event.at)] += fetch.to.abs_diff(fetch.from);
                 summary.reads_committed = fetch.reads_committed;
             }
-            Deed::Commit(_) => summary.commits += 1,
+            ClientAction::Commit(_) => summary.commits += 1,
             _ => {}
         }
     }
     let faults = journal.faults.iter().map(|fault| FaultSpan {
         what: fault.what.clone(),
-        brokers: fault.hindrance.brokers().to_vec(),
+        brokers: fault.scope.brokers().to_vec(),
         from_ms: fault.from,
         to_ms: fault.to,
     });

@@ -9,7 +9,7 @@ use super::logs::LogSummary;
 use super::types::{Evidence, Finding, FindingKind};
 use crate::cluster::scenario::PlayedScenario;
 use crate::faults::journal::{
-    ClientIndex, ClientName, Deed, Hindrance, JournalCopy, JournalEvent, JournalPartition, Millis,
+    ClientAction, ClientIndex, ClientName, FaultScope, JournalCopy, JournalEvent, JournalPartition, Millis,
     SeenAppend, SeenFetch,
 };
 
@@ -42,15 +42,15 @@ pub(super) struct Facts {
 
 impl Facts {
     pub(super) fn appends(&self) -> impl Iterator<Item = (&JournalEvent, &SeenAppend)> {
-        self.journal.events.iter().filter_map(|event| match &event.deed {
-            Deed::Append(append) => Some((event, append)),
+        self.journal.events.iter().filter_map(|event| match &event.action {
+            ClientAction::Append(append) => Some((event, append)),
             _ => None,
         })
     }
 
     pub(super) fn fetches(&self) -> impl Iterator<Item = (&JournalEvent, &SeenFetch)> {
-        self.journal.events.iter().filter_map(|event| match &event.deed {
-            Deed::Fetch(fetch) => Some((event, fetch)),
+        self.journal.events.iter().filter_map(|event| match &event.action {
+            ClientAction::Fetch(fetch) => Some((event, fetch)),
             _ => None,
         })
     }
@@ -67,9 +67,9 @@ impl Facts {
     /// Whether a client, or with `None` any client, was made to crash in this time.
     pub(super) fn has_crashed(&self, client: Option<ClientIndex>, from: Millis, to: Millis) -> bool {
         self.journal.faults.iter().any(|fault| {
-            let is_crash = match &fault.hindrance {
-                Hindrance::Crash => true,
-                Hindrance::Client(id) => client.is_none_or(|client| self.name(client).id == *id),
+            let is_crash = match &fault.scope {
+                FaultScope::Crash => true,
+                FaultScope::Client(id) => client.is_none_or(|client| self.name(client).id == *id),
                 _ => false,
             };
             is_crash && fault.from <= to && fault.to.is_none_or(|end| end >= from)
@@ -166,7 +166,7 @@ impl Finding {
         Self { is_guess: true, ..self.because(cause) }
     }
 
-    pub(super) fn mended_by(self, remedy: Remedy) -> Self {
+    pub(super) fn with_advice(self, remedy: Remedy) -> Self {
         Self { advice: advice(remedy, self.client.as_ref()).map(str::to_owned), ..self }
     }
 }

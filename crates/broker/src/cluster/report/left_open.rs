@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::advice::Remedy;
 use super::facts::{Facts, name_places, seconds};
 use super::types::{Evidence, Finding, FindingKind};
-use crate::faults::journal::{ClientIndex, Deed, Hindrance, Millis, SeenMember};
+use crate::faults::journal::{ClientAction, ClientIndex, FaultScope, Millis, SeenMember};
 
 /// A transaction of a running client that is open for less time without a fault is normal work.
 const MIN_BLOCK: Millis = 5_000;
@@ -17,7 +17,7 @@ pub(super) fn transactions(facts: &Facts) -> Vec<Finding> {
         transactional().map(|(event, append)| ((append.partition, *append.offsets.start()), event)).collect();
     let mut ended_at = HashMap::new();
     for event in &facts.journal.events {
-        if let Deed::EndTransaction { producer_id } = event.deed {
+        if let ClientAction::EndTransaction { producer_id } = event.action {
             ended_at.insert(producer_id, event.at);
         }
     }
@@ -31,7 +31,7 @@ pub(super) fn transactions(facts: &Facts) -> Vec<Finding> {
                 continue;
             }
             let end = txn.end.map_or(facts.journal.now, |(_, unix_ms)| facts.time_of(unix_ms));
-            let Some(since) = unhindered_since(facts, client, first.at, end) else { continue };
+            let Some(since) = fault_free_since(facts, client, first.at, end) else { continue };
             let has_ended = facts.journal.clients.get(client.0).is_some_and(|client| client.has_ended);
             if end.saturating_sub(since) >= MIN_BLOCK || (is_open && has_ended) {
                 let (longest, is_any_open, places) = found.entry(client).or_default();
@@ -52,21 +52,21 @@ pub(super) fn transactions(facts: &Facts) -> Vec<Finding> {
         Finding::new(FindingKind::LeftOpen, Some(name), longest, summary)
             .at(places)
             .because("Consumers with isolation.level=read_committed get no later record while it is open.")
-            .mended_by(Remedy::EndTransactions)
+            .with_advice(Remedy::EndTransactions)
     });
     findings.collect()
 }
 
 /// The end of the last fault between two times, or the first time. `None` if a fault lasted until the second one.
-fn unhindered_since(facts: &Facts, client: ClientIndex, from: Millis, to: Millis) -> Option<Millis> {
+fn fault_free_since(facts: &Facts, client: ClientIndex, from: Millis, to: Millis) -> Option<Millis> {
     let mut since = from;
     for fault in facts.journal.faults.iter().filter(|fault| fault.from <= to) {
-        match (&fault.hindrance, fault.to) {
-            (Hindrance::Nothing, _) => {}
-            (Hindrance::Client(id), _) if facts.name(client).id != *id => {}
+        match (&fault.scope, fault.to) {
+            (FaultScope::Nothing, _) => {}
+            (FaultScope::Client(id), _) if facts.name(client).id != *id => {}
             (_, Some(end)) if end <= to => since = since.max(end),
             // The cluster goes on without a broker that stays down.
-            (hindrance, None) if !hindrance.brokers().is_empty() && fault.from + MIN_BLOCK < from => {}
+            (scope, None) if !scope.brokers().is_empty() && fault.from + MIN_BLOCK < from => {}
             _ => return None,
         }
     }
@@ -80,8 +80,8 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
         let expired_at =
             member.session_timeout_ms.map(|timeout| member.seen_at + timeout).filter(|at| *at < journal.now);
         // A member that a fault keeps from its coordinator cannot leave. It joins again with another id.
-        let is_unhindered =
-            unhindered_since(facts, member.client, member.seen_at, expired_at.unwrap_or(journal.now))
+        let is_fault_free =
+            fault_free_since(facts, member.client, member.seen_at, expired_at.unwrap_or(journal.now))
                 == Some(member.seen_at);
         // A client whose member was removed learns that with its next request, and then joins with another id.
         let is_successor = |other: &SeenMember| {
@@ -89,7 +89,7 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
                 && other.first_seen_at > member.seen_at
         };
         let is_gone = member.has_hung_up && (has_ended || expired_at.is_some());
-        member.must_leave && is_gone && is_unhindered && !journal.members.iter().any(is_successor)
+        member.must_leave && is_gone && is_fault_free && !journal.members.iter().any(is_successor)
     };
     let found: BTreeMap<_, _> = journal
         .members
@@ -103,7 +103,7 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
         let time = timeout.map_or_else(String::new, |timeout| format!(" of {}", seconds(timeout)));
         Finding::new(FindingKind::LeftOpen, Some(name), timeout.unwrap_or(0), summary)
             .because(format!("Its partitions wait for its session timeout{time}."))
-            .mended_by(Remedy::Close)
+            .with_advice(Remedy::Close)
     });
     findings.collect()
 }

@@ -26,7 +26,7 @@ use self::derivation::derive_report;
 use self::facts::{Expectations, Facts};
 use self::logs::LogSummary;
 use super::{ClusterError, EmbeddedCluster};
-use crate::faults::journal::{Deed, JournalPartition};
+use crate::faults::journal::{ClientAction, JournalPartition};
 use crate::metadata_cache::is_internal_topic;
 use crate::tasks::blocking;
 
@@ -106,8 +106,8 @@ impl ReportRequest<'_> {
                 .to_owned();
             return Ok(derive_report(&Facts::default(), vec![gap]));
         };
-        let unacknowledged = journal.events.iter().filter_map(|event| match &event.deed {
-            Deed::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
+        let unacknowledged = journal.events.iter().filter_map(|event| match &event.action {
+            ClientAction::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
             _ => None,
         });
         let with_retries: BTreeSet<Uuid> = unacknowledged.collect();

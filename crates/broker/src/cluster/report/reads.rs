@@ -9,15 +9,15 @@ use super::advice::Remedy;
 use super::facts::{Facts, count_of, join_places, name_places};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{
-    ClientIndex, Deed, JournalEvent, JournalPartition, Millis, SeenCommit, SeenFetch,
+    ClientAction, ClientIndex, JournalEvent, JournalPartition, Millis, SeenCommit, SeenFetch,
 };
 
 type Fetches<'a> = Vec<(&'a JournalEvent, &'a SeenFetch)>;
 type Commits<'a> = Vec<(&'a JournalEvent, &'a SeenCommit)>;
 
 fn commits(facts: &Facts) -> impl Iterator<Item = (&JournalEvent, &SeenCommit)> {
-    facts.journal.events.iter().filter_map(|event| match &event.deed {
-        Deed::Commit(commit) => Some((event, commit)),
+    facts.journal.events.iter().filter_map(|event| match &event.action {
+        ClientAction::Commit(commit) => Some((event, commit)),
         _ => None,
     })
 }
@@ -59,9 +59,9 @@ pub(super) fn skipped(facts: &Facts) -> Vec<Finding> {
         let finding = Finding::new(FindingKind::Skipped, Some(name), count, summary).at(places);
         if is_reset {
             let cause = format!("It looked up its position, and went on behind them: group {group} probably had no valid offset.");
-            finding.probably(cause).mended_by(Remedy::OffsetReset)
+            finding.probably(cause).with_advice(Remedy::OffsetReset)
         } else {
-            finding.because(format!("It committed an offset behind them for group {group}.")).mended_by(Remedy::CommitAfterWork)
+            finding.because(format!("It committed an offset behind them for group {group}.")).with_advice(Remedy::CommitAfterWork)
         }
     });
     findings.collect()
@@ -104,7 +104,7 @@ fn skips(facts: &Facts, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_
         let (jump, _) = own[position];
         let before = own[..position].last().map(|(event, _)| *event);
         let is_lookup = |event: &JournalEvent| {
-            matches!(event.deed, Deed::PositionLookup)
+            matches!(event.action, ClientAction::PositionLookup)
                 && event.client == jump.client
                 && (before.map_or(0, |before| before.at)..=jump.at).contains(&event.at)
         };
@@ -245,7 +245,7 @@ pub(super) fn compare_keys(
         let finding = Finding::new(FindingKind::Twice, client, count, summary).at(places);
         let cause = "The program probably read records again whose offsets it had not committed.";
         findings.push(
-            finding.failing(facts.expected.is_exactly_once).probably(cause).mended_by(Remedy::Transactions),
+            finding.failing(facts.expected.is_exactly_once).probably(cause).with_advice(Remedy::Transactions),
         );
     }
     findings
@@ -282,7 +282,7 @@ fn explain_missing(
         let cause = format!(
             "No client was sent {jumped} of them, and a fetch began behind them: the group probably had no valid offset."
         );
-        return finding.probably(cause).mended_by(Remedy::OffsetReset);
+        return finding.probably(cause).with_advice(Remedy::OffsetReset);
     }
     let committed: BTreeMap<_, _> =
         commits(facts).map(|(_, commit)| (commit.partition, commit.offset)).collect();
@@ -301,10 +301,10 @@ fn explain_missing(
         let cause = format!(
             "{fact} The program probably commits before its output is acknowledged, and the crash came in between."
         );
-        finding.probably(cause).mended_by(Remedy::CommitAfterWork)
+        finding.probably(cause).with_advice(Remedy::CommitAfterWork)
     } else {
         finding
             .probably(format!("{fact} Their sends probably failed unseen, or were never made."))
-            .mended_by(Remedy::CheckDeliveries)
+            .with_advice(Remedy::CheckDeliveries)
     }
 }

@@ -14,8 +14,8 @@ use super::facts::{Facts, count_of, seconds};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
-    ClientIndex, ClientRole, Deed, Hindrance, JournalEvent, JournalPartition, Millis, SeenFault, SeenFetch,
-    to_millis,
+    ClientAction, ClientIndex, ClientRole, FaultScope, JournalEvent, JournalPartition, Millis, SeenFault,
+    SeenFetch, to_millis,
 };
 
 /// A shorter stall is reported only if it is above the caller's limit.
@@ -177,15 +177,17 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
     let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
     let mut last_sent = HashMap::<(ClientIndex, JournalPartition), u64>::new();
     let mut pauses = Vec::new();
-    for JournalEvent { at, client, broker, deed } in &facts.journal.events {
-        if let Deed::Append(append) = deed
+    for JournalEvent { at, client, broker, action } in &facts.journal.events {
+        if let ClientAction::Append(append) = action
             && !append.is_duplicate
         {
             appended.entry(append.partition).or_default().insert(*append.offsets.end(), *at);
         }
         let (Some(client), at, broker) = (*client, *at, *broker) else { continue };
-        let previous_offsets = match deed {
-            Deed::Fetch(fetch) => last_sent.insert((client, fetch.partition), fetch.to.abs_diff(fetch.from)),
+        let previous_offsets = match action {
+            ClientAction::Fetch(fetch) => {
+                last_sent.insert((client, fetch.partition), fetch.to.abs_diff(fetch.from))
+            }
             _ => None,
         };
         let mut add = |measure, partition, wanted_at, previous_at, is_coordinated| {
@@ -201,8 +203,8 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
                 is_coordinated,
             });
         };
-        match deed {
-            Deed::Append(append) => {
+        match action {
+            ClientAction::Append(append) => {
                 let created_at = facts.time_of(append.created_at_unix_ms);
                 let previous = last.insert((client, ClientRole::Writer, Some(append.partition)), at);
                 // A timestamp from before the journal, or none, does not tell when the client had the record.
@@ -219,7 +221,7 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
                     add(Measure::Silence, append.partition, previous, previous, true);
                 }
             }
-            Deed::Fetch(fetch) => {
+            ClientAction::Fetch(fetch) => {
                 // The first fetch of a partition can follow any time in which another member had it.
                 let previous = last.insert((client, ClientRole::Reader, Some(fetch.partition)), at);
                 let batch =
@@ -252,28 +254,28 @@ fn servable_at(facts: &Facts, pause: &Pause) -> Millis {
         .leaders
         .iter()
         .filter(|seen| seen.partition == pause.partition || (seen.is_internal && pause.is_coordinated));
-    let faults = journal.faults.iter().filter(|fault| fault.from <= pause.at && hinders(facts, fault, pause));
+    let faults = journal.faults.iter().filter(|fault| fault.from <= pause.at && affects(facts, fault, pause));
     let first = journal.events.partition_point(|event| event.at < pause.previous_at);
     let refusals = journal.events[first..].iter().take_while(|event| event.at <= pause.at).filter(|event| {
-        matches!(event.deed, Deed::Refusal { partition, code: ErrorCode::NOT_ENOUGH_REPLICAS, .. } if partition == pause.partition)
+        matches!(event.action, ClientAction::Refusal { partition, code: ErrorCode::NOT_ENOUGH_REPLICAS, .. } if partition == pause.partition)
     });
     let times =
         elections.map(|seen| seen.at).filter(|at| *at <= pause.at).chain(refusals.map(|event| event.at));
     let end_of = |fault: &SeenFault| {
         // A crash ends when the program connects. It then needs the rest of its usual start.
-        let startup = facts.expected.startup_time.filter(|_| fault.hindrance == Hindrance::Crash);
+        let startup = facts.expected.startup_time.filter(|_| fault.scope == FaultScope::Crash);
         fault.to.map_or(pause.at, |to| to.saturating_add(startup.map_or(0, to_millis))).min(pause.at)
     };
     times.chain(faults.map(end_of)).max().unwrap_or(0)
 }
 
-fn hinders(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
-    match &fault.hindrance {
-        Hindrance::Nothing => false,
-        Hindrance::Brokers(ids) => ids.contains(&pause.broker),
-        Hindrance::BlackHole(id) | Hindrance::NotRunning(id) => *id == pause.broker,
-        Hindrance::AllBrokers | Hindrance::Crash => true,
-        Hindrance::Client(id) => facts.name(pause.client).id == *id,
+fn affects(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
+    match &fault.scope {
+        FaultScope::Nothing => false,
+        FaultScope::Brokers(ids) => ids.contains(&pause.broker),
+        FaultScope::BlackHole(id) | FaultScope::NotRunning(id) => *id == pause.broker,
+        FaultScope::AllBrokers | FaultScope::Crash => true,
+        FaultScope::Client(id) => facts.name(pause.client).id == *id,
     }
 }
 
@@ -323,10 +325,10 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
         .faults
         .iter()
         .filter(during)
-        .find(|fault| matches!(fault.hindrance, Hindrance::BlackHole(_)));
+        .find(|fault| matches!(fault.scope, FaultScope::BlackHole(_)));
     let mut finding = Finding::new(FindingKind::Stalled, Some(name), stall.length(), summary)
         .at(worst.iter().map(to_place).collect());
-    if let Some(fault @ SeenFault { hindrance: Hindrance::BlackHole(broker), .. }) = silent {
+    if let Some(fault @ SeenFault { scope: FaultScope::BlackHole(broker), .. }) = silent {
         let end = if fault.to.is_some_and(|to| to <= pause.at) {
             ", and went on only after that host was back"
         } else {
@@ -336,16 +338,16 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
             if pause.measure == Measure::Backlog { Remedy::ReadTimeout } else { Remedy::WriteTimeout };
         finding = finding
             .probably(format!("It probably waited for the silent broker {broker}{end}."))
-            .mended_by(remedy);
+            .with_advice(remedy);
     } else if facts
         .journal
         .faults
         .iter()
         .filter(during)
-        .any(|fault| hinders(facts, fault, &pause) && !fault.hindrance.brokers().is_empty())
+        .any(|fault| affects(facts, fault, &pause) && !fault.scope.brokers().is_empty())
     {
         let cause = format!("It probably waited before it connected to broker {} again.", pause.broker);
-        finding = finding.probably(cause).mended_by(Remedy::ReconnectBackoff);
+        finding = finding.probably(cause).with_advice(Remedy::ReconnectBackoff);
     } else if pause.measure == Measure::Silence {
         finding = finding.probably("It probably had records to write: before the fault it wrote steadily.");
     }
@@ -373,7 +375,7 @@ fn late_first_write(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Op
     Some(
         finding
             .probably("It probably waited for the silent bootstrap address.")
-            .mended_by(Remedy::SetupTimeout),
+            .with_advice(Remedy::SetupTimeout),
     )
 }
 
@@ -381,7 +383,7 @@ fn late_first_write(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Op
 fn late_start(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Option<Finding> {
     let started_at = played.program_started_ms.filter(|_| played.scenario == Scenario::DeadBootstrapHost)?;
     let is_work = |event: &&JournalEvent| {
-        matches!(event.deed, Deed::Append(_) | Deed::Fetch(_)) && event.at >= started_at
+        matches!(event.action, ClientAction::Append(_) | ClientAction::Fetch(_)) && event.at >= started_at
     };
     let (client, at) =
         facts.journal.events.iter().filter(is_work).find_map(|event| Some((event.client?, event.at)))?;
@@ -398,6 +400,6 @@ fn late_start(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Option<F
     Some(
         finding
             .probably("It probably waited for the silent bootstrap address.")
-            .mended_by(Remedy::SetupTimeout),
+            .with_advice(Remedy::SetupTimeout),
     )
 }

@@ -13,8 +13,8 @@ use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Sta
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
-    ClientIndex, ClientName, Deed, Hindrance, JournalEvent, JournalPartition, ResponseFate, SeenAppend,
-    SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse,
+    ClientAction, ClientIndex, ClientName, FaultScope, JournalEvent, JournalPartition, ResponseStatus,
+    SeenAppend, SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse,
 };
 
 const IN: JournalPartition = JournalPartition { topic: Uuid([1; 16]), number: 0 };
@@ -55,10 +55,10 @@ impl History {
         self
     }
 
-    fn event(&mut self, client: Option<ClientIndex>, deed: Deed) -> &mut Self {
+    fn event(&mut self, client: Option<ClientIndex>, action: ClientAction) -> &mut Self {
         let at = self.wait(10).0.journal.now;
         let broker = self.0.journal.leaders.last().unwrap().leader;
-        self.0.journal.events.push(JournalEvent { at, client, broker, deed });
+        self.0.journal.events.push(JournalEvent { at, client, broker, action });
         self
     }
 
@@ -83,7 +83,7 @@ impl History {
             is_duplicate: false,
             created_at_unix_ms: now,
             response: SeenResponse {
-                fate: ResponseFate::Acknowledged,
+                status: ResponseStatus::Acknowledged,
                 connection: now as usize,
                 number: now as u64,
             },
@@ -106,7 +106,7 @@ impl History {
             records: keys.len() as u64,
             transaction,
         });
-        self.event((partition == OUT).then_some(BILLING), Deed::Append(append))
+        self.event((partition == OUT).then_some(BILLING), ClientAction::Append(append))
     }
 
     fn feed(&mut self, keys: &str) -> &mut Self {
@@ -114,18 +114,18 @@ impl History {
     }
 
     fn write(&mut self, keys: &str, acks: i16, is_acknowledged: bool) -> &mut Self {
-        let fate = match (acks, is_acknowledged) {
-            (0, _) => ResponseFate::Pending,
-            (_, true) => ResponseFate::Acknowledged,
-            (_, false) => ResponseFate::Lost,
+        let status = match (acks, is_acknowledged) {
+            (0, _) => ResponseStatus::Pending,
+            (_, true) => ResponseStatus::Acknowledged,
+            (_, false) => ResponseStatus::Lost,
         };
-        self.append(OUT, keys, |append| (append.acks, append.response.fate) = (acks, fate))
+        self.append(OUT, keys, |append| (append.acks, append.response.status) = (acks, status))
     }
 
     /// Writes the same record with the same timestamp on this connection.
-    fn write_equal(&mut self, connection: usize, fate: ResponseFate, producer_id: i64) -> &mut Self {
+    fn write_equal(&mut self, connection: usize, status: ResponseStatus, producer_id: i64) -> &mut Self {
         self.append(OUT, "a", |append| {
-            append.response = SeenResponse { fate, connection, ..append.response };
+            append.response = SeenResponse { status, connection, ..append.response };
             (append.producer_id, append.created_at_unix_ms) = (producer_id, 1);
         })
     }
@@ -162,16 +162,16 @@ impl History {
 
     fn fetch(&mut self, offsets: Range<i64>) -> &mut Self {
         let fetch = SeenFetch { partition: IN, from: offsets.start, to: offsets.end, reads_committed: true };
-        self.event(Some(BILLING), Deed::Fetch(fetch))
+        self.event(Some(BILLING), ClientAction::Fetch(fetch))
     }
 
     fn look_up(&mut self) -> &mut Self {
-        self.event(Some(BILLING), Deed::PositionLookup)
+        self.event(Some(BILLING), ClientAction::PositionLookup)
     }
 
     fn commit_by(&mut self, client: ClientIndex, offset: i64) -> &mut Self {
         let commit = SeenCommit { group: "g".into(), partition: IN, offset, is_by_member: client == BILLING };
-        self.event(Some(client), Deed::Commit(commit))
+        self.event(Some(client), ClientAction::Commit(commit))
     }
 
     fn commit(&mut self, offset: i64) -> &mut Self {
@@ -179,11 +179,11 @@ impl History {
     }
 
     /// A fault that begins now. The clock does not move.
-    fn fault(&mut self, hindrance: Hindrance, ms: Option<u64>) -> &mut Self {
+    fn fault(&mut self, scope: FaultScope, ms: Option<u64>) -> &mut Self {
         let from = self.0.journal.now + 1;
         self.0.journal.faults.push(SeenFault {
             what: "a fault".to_owned(),
-            hindrance,
+            scope,
             from,
             to: ms.map(|ms| from + ms),
         });
@@ -191,12 +191,12 @@ impl History {
     }
 
     fn crash(&mut self) -> &mut Self {
-        self.fault(Hindrance::Crash, Some(100)).wait(200)
+        self.fault(FaultScope::Crash, Some(100)).wait(200)
     }
 
     /// Broker 1 is silent from now on, and is replaced after a second.
     fn dead_host(&mut self) -> &mut Self {
-        self.fault(Hindrance::BlackHole(1), None).wait(990).fail_over(i64::MAX)
+        self.fault(FaultScope::BlackHole(1), None).wait(990).fail_over(i64::MAX)
     }
 
     /// Five records pass, with this pause before each.
@@ -262,8 +262,12 @@ fn check_03_lost_needs_an_acknowledgement_or_acks_0() {
         ("refused, acks=1", |h| refuse(h, 1), &[]),
     ];
     fn refuse(history: &mut History, acks: i16) -> &mut History {
-        let refusal =
-            Deed::Refusal { partition: OUT, records: 4, acks, code: ErrorCode::NOT_LEADER_OR_FOLLOWER };
+        let refusal = ClientAction::Refusal {
+            partition: OUT,
+            records: 4,
+            acks,
+            code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        };
         history.write("a", acks, true).event(Some(BILLING), refusal)
     }
     check(cases);
@@ -282,7 +286,7 @@ fn check_03_loss_names_offsets_cause_and_setting() {
 
 #[test]
 fn check_04_twice_needs_a_lost_response() {
-    use ResponseFate::{Acknowledged, Failed, Lost, Pending};
+    use ResponseStatus::{Acknowledged, Failed, Lost, Pending};
     check(&[
         ("retry", |h| h.write("ab", 1, false).write("ab", 1, true), &[(Twice, 2)]),
         (
@@ -397,7 +401,7 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
             "busy with the backlog",
             |h| {
                 h.work(0)
-                    .fault(Hindrance::AllBrokers, Some(900))
+                    .fault(FaultScope::AllBrokers, Some(900))
                     .feed("f")
                     .feed("g")
                     .wait(900)
@@ -408,7 +412,7 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
             &[],
         ),
         ("no fault", |h| write_old(h.work(0).wait(30_000)), &[]),
-        ("outage", |h| write_old(h.work(0).fault(Hindrance::AllBrokers, Some(10_000)).wait(10_500)), &[]),
+        ("outage", |h| write_old(h.work(0).fault(FaultScope::AllBrokers, Some(10_000)).wait(10_500)), &[]),
         (
             "open input",
             |h| h.work(0).begin(IN, "f").dead_host().wait(9_000).marker(IN, true).fetch(5..7),
@@ -419,16 +423,9 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
 
 #[test]
 fn check_07_only_a_black_hole_is_reported_as_a_silent_broker() {
-    for (hindrance, is_silent) in [(Hindrance::BlackHole(1), true), (Hindrance::NotRunning(1), false)] {
+    for (scope, is_silent) in [(FaultScope::BlackHole(1), true), (FaultScope::NotRunning(1), false)] {
         let mut history = History::new();
-        history
-            .work(0)
-            .feed("f")
-            .fault(hindrance, None)
-            .wait(990)
-            .fail_over(i64::MAX)
-            .wait(4_990)
-            .fetch(5..6);
+        history.work(0).feed("f").fault(scope, None).wait(990).fail_over(i64::MAX).wait(4_990).fetch(5..6);
         let cause = history.report().findings[0].cause.clone().unwrap_or_default();
         assert_eq!(cause.contains("the silent broker 1"), is_silent, "{cause}");
     }
@@ -446,12 +443,12 @@ fn check_07_work_of_a_slow_reader_is_no_stall() {
     }
     fn read_other(history: &mut History, from: i64) -> &mut History {
         let fetch = SeenFetch { partition: OUT, from, to: from + 1, reads_committed: false };
-        history.event(Some(BILLING), Deed::Fetch(fetch))
+        history.event(Some(BILLING), ClientAction::Fetch(fetch))
     }
     /// A reader of two partitions gets the backlog of one of them after an outage.
     fn read_backlog(history: &mut History) -> &mut History {
         read_other(history.work(0), 0).feed(&"a".repeat(100));
-        history.fault(Hindrance::AllBrokers, Some(10_000)).wait(10_000).fetch(5..55)
+        history.fault(FaultScope::AllBrokers, Some(10_000)).wait(10_000).fetch(5..55)
     }
     check(&[
         ("busy", |h| read_slowly(h).dead_host().wait(5_000).fetch(64..65), &[]),
@@ -480,7 +477,7 @@ fn check_07_start_is_compared_with_the_usual_one() {
         let scenario = Scenario::DeadBootstrapHost;
         history.0.scenarios.push(PlayedScenario { scenario, program_started_ms: Some(0), ..played(None) });
         history.0.expected.startup_time = Some(Duration::from_secs(4));
-        history.fault(Hindrance::Brokers(vec![3]), None).feed("a")
+        history.fault(FaultScope::Brokers(vec![3]), None).feed("a")
     }
     fn usual(history: &mut History, seconds: u64) -> &mut History {
         history.0.expected.time_to_first_write = Some(Duration::from_secs(seconds));
@@ -515,7 +512,7 @@ fn check_19_fetched_input_is_not_handled_input() {
     /// Five records pass, and then all brokers are away.
     fn outage(history: &mut History, start: fn(&mut History) -> &mut History) -> &mut History {
         history.0.expected.handled.push("orders".to_owned());
-        start(history).fault(Hindrance::AllBrokers, Some(100)).wait(200)
+        start(history).fault(FaultScope::AllBrokers, Some(100)).wait(200)
     }
     fn rest(history: &mut History, start: fn(&mut History) -> &mut History) -> &mut History {
         outage(history, start).feed(&"a".repeat(95)).fetch(5..100)
@@ -561,8 +558,8 @@ fn check_19_one_partition_can_hang_alone() {
         history.feed("abcde").fetch(0..5).commit(5).feed(&"a".repeat(15)).fetch(5..20).wait(pause);
         let fetch = SeenFetch { partition: OTHER, from: 0, to: 50, reads_committed: true };
         let commit = SeenCommit { group: "g".into(), partition: OTHER, offset: 50, is_by_member: true };
-        history.append(OTHER, &"a".repeat(50), |_| {}).event(Some(BILLING), Deed::Fetch(fetch));
-        history.event(Some(BILLING), Deed::Commit(commit))
+        history.append(OTHER, &"a".repeat(50), |_| {}).event(Some(BILLING), ClientAction::Fetch(fetch));
+        history.event(Some(BILLING), ClientAction::Commit(commit))
     }
     check(&[
         ("later records are committed", |h| rest(h, 5_000), &[(Unfinished, 15)]),
@@ -581,17 +578,17 @@ fn check_08_left_open_spares_what_a_fault_has_caused() {
         ("between two connections", |h| h.member(true), &[]),
         (
             "expired in a fault",
-            |h| h.member(true).fault(Hindrance::AllBrokers, Some(50_000)).wait(60_000).end(),
+            |h| h.member(true).fault(FaultScope::AllBrokers, Some(50_000)).wait(60_000).end(),
             &[],
         ),
         ("open at the end", |h| h.begin(OUT, "a").wait(100).end(), &[(LeftOpen, 100)]),
         ("timed out", |h| h.begin(OUT, "a").crash().wait(59_800).marker(OUT, false), &[(LeftOpen, 60_000)]),
         ("in progress", |h| h.begin(OUT, "a").wait(100), &[]),
         ("aborted by its successor", |h| h.begin(OUT, "a").crash().marker(OUT, false), &[]),
-        ("cut", |h| h.begin(OUT, "a").fault(Hindrance::Client("billing".to_owned()), None).wait(9_000), &[]),
+        ("cut", |h| h.begin(OUT, "a").fault(FaultScope::Client("billing".to_owned()), None).wait(9_000), &[]),
         (
             "marker on its way",
-            |h| h.begin(OUT, "a").event(Some(BILLING), Deed::EndTransaction { producer_id: 7 }).end(),
+            |h| h.begin(OUT, "a").event(Some(BILLING), ClientAction::EndTransaction { producer_id: 7 }).end(),
             &[],
         ),
     ]);

@@ -64,7 +64,7 @@ pub struct Finding {
     pub cause: Option<String>,
     /// Whether the cause is a guess. Its text says so too.
     pub is_guess: bool,
-    /// The change that mends it, with the setting's name in the client's library.
+    /// The change that fixes it, with the setting's name in the client's library.
     pub advice: Option<String>,
     /// Where and when it happened; at most 100 places.
     pub evidence: Vec<Evidence>,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::facts::{Facts, count_of, join_places, name_places};
 use super::types::{Finding, FindingKind};
-use crate::faults::journal::{Deed, JournalEvent, JournalPartition, Millis};
+use crate::faults::journal::{ClientAction, JournalEvent, JournalPartition, Millis};
 
 /// A client that commits or writes after a number of records leaves a rest. The rest may be this many times its usual step.
 const STEP_MARGIN: u64 = 2;
@@ -36,11 +36,13 @@ pub(super) fn unfinished(facts: &Facts) -> Vec<Finding> {
 fn stopped_commits(facts: &Facts, topic: &str, healed_at: Millis) -> Option<Finding> {
     let (mut partitions, mut last) = (BTreeMap::<JournalPartition, CommitProgress>::new(), None);
     for event in &facts.journal.events {
-        match &event.deed {
-            Deed::Fetch(fetch) if facts.logs.get(&fetch.partition).is_some_and(|log| log.topic == topic) => {
+        match &event.action {
+            ClientAction::Fetch(fetch)
+                if facts.logs.get(&fetch.partition).is_some_and(|log| log.topic == topic) =>
+            {
                 partitions.entry(fetch.partition).or_insert(CommitProgress { offset: fetch.from, step: 0 });
             }
-            Deed::Commit(commit) => {
+            ClientAction::Commit(commit) => {
                 let progress = partitions.get_mut(&commit.partition);
                 let Some(progress) = progress.filter(|progress| commit.offset > progress.offset) else {
                     continue;
@@ -101,8 +103,8 @@ fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
     // These count only the time before the first fault.
     let (mut writes, mut step, mut since_write) = (0, 0, 0);
     for event in &facts.journal.events {
-        match &event.deed {
-            Deed::Fetch(fetch) => {
+        match &event.action {
+            ClientAction::Fetch(fetch) => {
                 let log = facts.logs.get(&fetch.partition);
                 let Some((before, after)) = log.and_then(|log| sent.get_mut(log.topic.as_str())) else {
                     continue;
@@ -115,7 +117,7 @@ fn stopped_writes(facts: &Facts, healed_at: Millis) -> Option<Finding> {
                     since_write += records;
                 }
             }
-            Deed::Append(_) if event.client.is_some() && event.at < began_at && since_write > 0 => {
+            ClientAction::Append(_) if event.client.is_some() && event.at < began_at && since_write > 0 => {
                 (writes, step, since_write) = (writes + 1, since_write.max(step), 0);
             }
             _ => {}

@@ -6,7 +6,7 @@ use super::advice::Remedy;
 use super::facts::{Facts, count_of, join_places, name_places};
 use super::logs::RecordDigest;
 use super::types::{Evidence, Finding, FindingKind};
-use crate::faults::journal::{ClientIndex, Deed, JournalEvent, ResponseFate, SeenAppend};
+use crate::faults::journal::{ClientAction, ClientIndex, JournalEvent, ResponseStatus, SeenAppend};
 
 #[derive(Default)]
 struct Loss {
@@ -23,8 +23,8 @@ pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
     let mut unknown = 0;
     for event in &facts.journal.events {
         let Some(client) = event.client else { continue };
-        let (partition, offsets, records, acks) = match &event.deed {
-            Deed::Append(append) if append.is_acknowledged() || append.acks == 0 => {
+        let (partition, offsets, records, acks) = match &event.action {
+            ClientAction::Append(append) if append.is_acknowledged() || append.acks == 0 => {
                 let Some(log) = facts.logs.get(&append.partition) else { continue };
                 match log.has_kept(append) {
                     Some(false) => {}
@@ -37,7 +37,9 @@ pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
                 let offsets = *append.offsets.start()..append.offsets.end() + 1;
                 (append.partition, Some(offsets), append.records(), append.acks)
             }
-            Deed::Refusal { partition, records, acks: 0, .. } if facts.logs.contains_key(partition) => {
+            ClientAction::Refusal { partition, records, acks: 0, .. }
+                if facts.logs.contains_key(partition) =>
+            {
                 (*partition, None, *records, 0)
             }
             _ => continue,
@@ -66,10 +68,10 @@ fn describe_loss(facts: &Facts, client: ClientIndex, acks: i16, loss: Loss) -> F
     match acks {
         0 => finding
             .because(format!("It sends with acks=0, so it did not learn that the records for {brokers} were not kept."))
-            .mended_by(Remedy::AcksAll),
+            .with_advice(Remedy::AcksAll),
         1 => finding
             .because(format!("It sends with acks=1, so {brokers} acknowledged them before a follower had them."))
-            .mended_by(Remedy::AcksAll),
+            .with_advice(Remedy::AcksAll),
         _ => finding.because(
             "It sends with acks=all, so the cause is in the cluster: check the topic's replicas, min.insync.replicas and \
              unclean.leader.election.enable.",
@@ -125,7 +127,7 @@ pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
         if is_idempotent {
             finding.because("It got no acknowledgement, and sent them again with another producer id, epoch or sequence number.")
         } else {
-            finding.because("It got no acknowledgement, and sent them again without idempotence.").mended_by(Remedy::Idempotence)
+            finding.because("It got no acknowledgement, and sent them again without idempotence.").with_advice(Remedy::Idempotence)
         }
     });
     findings.collect()
@@ -156,6 +158,6 @@ fn can_repeat(copy: &SeenAppend, original: &SeenAppend) -> bool {
     let producer = |append: &SeenAppend| (append.producer_id, append.producer_epoch);
     let is_next_sequence = copy.producer_id >= 0 && producer(copy) == producer(original);
     let (first, second) = (original.response, copy.response);
-    let is_after_error = first.fate == ResponseFate::Failed && second.number > first.number;
+    let is_after_error = first.status == ResponseStatus::Failed && second.number > first.number;
     !is_next_sequence && (first.connection != second.connection || is_after_error)
 }

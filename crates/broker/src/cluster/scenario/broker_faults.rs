@@ -9,8 +9,8 @@ use milena_protocol::messages::MetadataRequest;
 use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
-use super::stage::{Halt, Stage, not_tested};
-use crate::faults::journal::{ClientRole, Coordinated, Hindrance, JournalStatus, Work};
+use super::runner::{EarlyEnd, ScenarioRunner, not_tested};
+use crate::faults::journal::{ClientRole, Coordinated, FaultScope, JournalStatus, Work};
 use crate::faults::{FaultGuard, Intercept, InterceptAction, Undo};
 
 /// Longer than the timeouts of the common libraries: librdkafka waits 60 s.
@@ -30,13 +30,13 @@ fn is_write(work: &Work) -> bool {
     work.role == ClientRole::Writer
 }
 
-impl Stage<'_> {
+impl ScenarioRunner<'_> {
     /// Like [`wait_for_work`](Self::wait_for_work), for any work.
-    pub(super) async fn wait_for_any_work(&self) -> Result<Vec<Work>, Halt> {
+    pub(super) async fn wait_for_any_work(&self) -> Result<Vec<Work>, EarlyEnd> {
         self.wait_for_work(ANY_WORK, |_| true).await
     }
 
-    pub(super) async fn dead_host(&mut self) -> Result<(), Halt> {
+    pub(super) async fn dead_host(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let (leader, touched) = self.choose_leader(&work)?;
         let silence = self.cluster.black_hole(leader)?;
@@ -47,7 +47,7 @@ impl Stage<'_> {
         self.expect_use(&touched, since)
     }
 
-    pub(super) async fn dead_bootstrap_host(&mut self) -> Result<(), Halt> {
+    pub(super) async fn dead_bootstrap_host(&mut self) -> Result<(), EarlyEnd> {
         let [first, _, ..] = self.cluster.broker_ids()[..] else {
             self.start_program();
             return not_tested("the cluster has only one bootstrap address");
@@ -80,7 +80,7 @@ impl Stage<'_> {
         not_tested(format!("no new client wrote to or read from {}", self.describe_topic()))
     }
 
-    pub(super) async fn unreplicated_leader_dies(&mut self) -> Result<(), Halt> {
+    pub(super) async fn unreplicated_leader_dies(&mut self) -> Result<(), EarlyEnd> {
         let mut work = self.wait_for_work("wrote to", is_write).await?;
         work.retain(is_write);
         let (leader, touched) = self.choose_leader(&work)?;
@@ -130,13 +130,13 @@ impl Stage<'_> {
         let undo: Undo = Box::new(move || set(None));
         self.cluster.guard(
             format!("cut leader {leader} from its followers"),
-            Hindrance::Brokers(brokers),
+            FaultScope::Brokers(brokers),
             vec![undo],
             None,
         )
     }
 
-    pub(super) async fn lost_acknowledgements(&mut self) -> Result<(), Halt> {
+    pub(super) async fn lost_acknowledgements(&mut self) -> Result<(), EarlyEnd> {
         let awaits_response = |work: &Work| is_write(work) && work.acks != 0;
         let mut work = self.wait_for_work("waited for acknowledgements from", awaits_response).await?;
         work.retain(awaits_response);
@@ -158,7 +158,7 @@ impl Stage<'_> {
         self.finish(&work, since).await
     }
 
-    pub(super) async fn rolling_restart(&mut self) -> Result<(), Halt> {
+    pub(super) async fn rolling_restart(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let (mut brokers, began_at) = (self.cluster.running(), self.now());
         brokers.shuffle(&mut self.random);
@@ -175,7 +175,7 @@ impl Stage<'_> {
         self.expect_use(&work, since)
     }
 
-    pub(super) async fn stale_metadata(&mut self) -> Result<(), Halt> {
+    pub(super) async fn stale_metadata(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let status = self.status();
         let asked = work.iter().filter_map(|work| status.clients.get(work.client.0)?.metadata_broker);
@@ -198,7 +198,7 @@ impl Stage<'_> {
         });
         let (what, intercept) =
             (format!("stale metadata on {stale}"), Intercept::on(ApiKey::Metadata).broker(stale));
-        let fault = self.cluster.intercept_as(what, Hindrance::Nothing, intercept, freeze)?;
+        let fault = self.cluster.intercept_as(what, FaultScope::Nothing, intercept, freeze)?;
         let since = self.stop(leader).await?;
         self.restore().await?;
         self.hold_until_recovered(STALE_METADATA_HOLD, &touched, since).await;
@@ -207,7 +207,7 @@ impl Stage<'_> {
         self.expect_use(&touched, since)
     }
 
-    pub(super) async fn coordinator_dies(&mut self) -> Result<(), Halt> {
+    pub(super) async fn coordinator_dies(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let commit = self.wait_for_commit(&work).await?;
         if self.cluster.running().len() < 2 {
@@ -230,7 +230,7 @@ impl Stage<'_> {
         self.finish(&work, since).await
     }
 
-    pub(super) async fn outage(&mut self) -> Result<(), Halt> {
+    pub(super) async fn outage(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         // The input is away too. So a program that writes only what it reads must have a write in flight, or none of its writes fails.
         let mut held = None;

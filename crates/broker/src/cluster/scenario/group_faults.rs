@@ -5,9 +5,9 @@ use std::time::Duration;
 use milena_protocol::ApiKey;
 use tokio::time::{Instant, sleep};
 
-use super::intruder::Intruder;
-use super::stage::{Halt, NEED_TIMEOUT, Stage, not_tested};
-use crate::faults::journal::{ClientRole, Coordinated, Hindrance, JournalStatus, LastCommit, Millis, Work};
+use super::extra_member::ExtraMember;
+use super::runner::{EarlyEnd, NEED_TIMEOUT, ScenarioRunner, not_tested};
+use crate::faults::journal::{ClientRole, Coordinated, FaultScope, JournalStatus, LastCommit, Millis, Work};
 use crate::faults::{FaultGuard, Intercept, InterceptAction};
 
 const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -33,9 +33,9 @@ fn can_pass_held_writes(new: &Coordinated, usual: &Coordinated) -> bool {
     }
 }
 
-impl Stage<'_> {
+impl ScenarioRunner<'_> {
     /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of `work`.
-    pub(super) async fn wait_for_commit(&mut self, work: &[Work]) -> Result<LastCommit, Halt> {
+    pub(super) async fn wait_for_commit(&mut self, work: &[Work]) -> Result<LastCommit, EarlyEnd> {
         let is_new = |commit: &LastCommit| commit.at >= self.began_at;
         self.wait_for_need(|status| status.commits.iter().any(is_new)).await;
         let mut commits = self.status().commits;
@@ -63,7 +63,7 @@ impl Stage<'_> {
     }
 
     /// Returns a group with members that have partitions. Prefers one that reads the scenario's topic.
-    async fn choose_group(&mut self) -> Result<String, Halt> {
+    async fn choose_group(&mut self) -> Result<String, EarlyEnd> {
         let (mut groups, until) = (Vec::new(), Instant::now() + NEED_TIMEOUT.min(self.timeout));
         loop {
             let mut has_members = false;
@@ -86,26 +86,26 @@ impl Stage<'_> {
         self.choose(best).map_or_else(|| not_tested("no client is a member of a consumer group"), Ok)
     }
 
-    pub(super) async fn rebalance(&mut self) -> Result<(), Halt> {
+    pub(super) async fn rebalance(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let group = self.choose_group().await?;
         let fault = self.cluster.guard(
             format!("another member in group {group}"),
-            Hindrance::AllBrokers,
+            FaultScope::AllBrokers,
             Vec::new(),
             None,
         );
-        let intruder =
-            Intruder { cluster: self.cluster, group: &group, hold: self.hold.unwrap_or(REBALANCE_HOLD) };
-        let held = intruder.visit(self.timeout).await;
+        let extra_member =
+            ExtraMember { cluster: self.cluster, group: &group, hold: self.hold.unwrap_or(REBALANCE_HOLD) };
+        let held = extra_member.visit(self.timeout).await;
         drop(fault);
         let since = self.now();
         self.finish(&work, since).await?;
-        held.map_err(|reason| Halt::NotTested(format!("the other member of group {group} {reason}")))?;
+        held.map_err(|reason| EarlyEnd::NotTested(format!("the other member of group {group} {reason}")))?;
         self.expect_use(&work, since)
     }
 
-    pub(super) async fn client_crashes(&mut self) -> Result<(), Halt> {
+    pub(super) async fn client_crashes(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let commit = self.wait_for_commit(&work).await?;
         let client = self.status().clients.get(commit.client.0).cloned().unwrap_or_default();
@@ -139,10 +139,10 @@ impl Stage<'_> {
         Ok(())
     }
 
-    async fn restart_program(&self, held: FaultGuard) -> Result<(), Halt> {
+    async fn restart_program(&self, held: FaultGuard) -> Result<(), EarlyEnd> {
         let Some(program) = self.program else { return Ok(()) };
         let crash =
-            self.cluster.guard("the program is killed".to_owned(), Hindrance::Crash, Vec::new(), None);
+            self.cluster.guard("the program is killed".to_owned(), FaultScope::Crash, Vec::new(), None);
         program.kill();
         sleep(LAST_REQUESTS).await;
         drop(held);

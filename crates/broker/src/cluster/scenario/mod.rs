@@ -1,13 +1,13 @@
 //! Scenarios: short plays of faults that are known to hurt careless clients.
 //!
-//! Start with [`Play`]. Each scenario is a method of `Stage`. It waits until the journal shows a client at work, aims at the brokers of
+//! Start with [`Play`]. Each scenario is a method of `ScenarioRunner`. It waits until the journal shows a client at work, aims at the brokers of
 //! that client, plays, heals, and waits until the client works again. It judges nothing: that is the task of the report.
 
 mod broker_faults;
 mod catalog;
+mod extra_member;
 mod group_faults;
-mod intruder;
-mod stage;
+mod runner;
 
 use std::fmt;
 use std::future::IntoFuture;
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use self::stage::{Halt, Stage};
+use self::runner::{EarlyEnd, ScenarioRunner};
 use super::{ClusterError, EmbeddedCluster};
 use crate::faults::journal::{ClientRole, Work, to_millis};
 use crate::tasks::MAX_TIMEOUT;
@@ -84,7 +84,7 @@ impl EmbeddedCluster {
     /// again. Then ask for the [`report`](Self::report). A scenario that met no traffic returns `Ok`, and the report does not pass.
     ///
     /// It fails with [`ClusterError::TimedOut`] if the client does not work again; the cluster is healed then too. Scenarios on one cluster
-    /// play one after the other. If the future is dropped, the brokers that it has killed stay down.
+    /// play one after the other. If the future is dropped, the brokers that it has killed leave_timer down.
     ///
     /// ```no_run
     /// # use milena_broker::{ClusterError, EmbeddedCluster, Scenario};
@@ -157,7 +157,7 @@ impl<'a> Play<'a> {
         let _turn = cluster.plays.turn.lock().await;
         tracing::info!(seed, "scenario {scenario} begins");
         let (random, began_at) = (StdRng::seed_from_u64(seed), cluster.journal.now());
-        let mut stage = Stage {
+        let mut runner = ScenarioRunner {
             cluster,
             topic,
             program,
@@ -169,42 +169,42 @@ impl<'a> Play<'a> {
             down: Vec::new(),
         };
         if scenario != Scenario::DeadBootstrapHost {
-            stage.start_program();
+            runner.start_program();
         }
         let ended = match scenario {
-            Scenario::DeadHost => stage.dead_host().await,
-            Scenario::DeadBootstrapHost => stage.dead_bootstrap_host().await,
-            Scenario::UnreplicatedLeaderDies => stage.unreplicated_leader_dies().await,
-            Scenario::LostAcknowledgements => stage.lost_acknowledgements().await,
-            Scenario::RollingRestart => stage.rolling_restart().await,
-            Scenario::StaleMetadata => stage.stale_metadata().await,
-            Scenario::CoordinatorDies => stage.coordinator_dies().await,
-            Scenario::Rebalance => stage.rebalance().await,
-            Scenario::ClientCrashes => stage.client_crashes().await,
-            Scenario::Outage => stage.outage().await,
+            Scenario::DeadHost => runner.dead_host().await,
+            Scenario::DeadBootstrapHost => runner.dead_bootstrap_host().await,
+            Scenario::UnreplicatedLeaderDies => runner.unreplicated_leader_dies().await,
+            Scenario::LostAcknowledgements => runner.lost_acknowledgements().await,
+            Scenario::RollingRestart => runner.rolling_restart().await,
+            Scenario::StaleMetadata => runner.stale_metadata().await,
+            Scenario::CoordinatorDies => runner.coordinator_dies().await,
+            Scenario::Rebalance => runner.rebalance().await,
+            Scenario::ClientCrashes => runner.client_crashes().await,
+            Scenario::Outage => runner.outage().await,
         };
-        let restored = stage.restore().await;
+        let restored = runner.restore().await;
         let mut played = PlayedScenario {
             scenario,
             seed,
             from_ms: began_at,
-            to_ms: stage.now(),
-            program_started_ms: stage.program_started_at,
+            to_ms: runner.now(),
+            program_started_ms: runner.program_started_at,
             not_tested: None,
             stuck: None,
         };
         let mut error = None;
-        match ended.and(restored.map_err(Halt::Failed)) {
+        match ended.and(restored.map_err(EarlyEnd::Failed)) {
             Ok(()) => {}
-            Err(Halt::NotTested(reason)) => played.not_tested = Some(reason),
-            Err(Halt::Stuck(client)) => {
+            Err(EarlyEnd::NotTested(reason)) => played.not_tested = Some(reason),
+            Err(EarlyEnd::Stuck(client)) => {
                 let what = format!(
                     "{client} to work again after {scenario}: it has neither resumed its work nor closed its connections"
                 );
                 error = Some(ClusterError::TimedOut { what, waited: timeout });
                 played.stuck = Some((client, to_millis(timeout)));
             }
-            Err(Halt::Failed(cause)) => {
+            Err(EarlyEnd::Failed(cause)) => {
                 played.not_tested = Some(format!("the cluster failed: {cause}"));
                 error = Some(cause);
             }

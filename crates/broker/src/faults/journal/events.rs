@@ -50,12 +50,12 @@ pub(crate) struct JournalEvent {
     /// `None` for the records of [`EmbeddedCluster::produce`](crate::EmbeddedCluster::produce).
     pub(crate) client: Option<ClientIndex>,
     pub(crate) broker: i32,
-    pub(crate) deed: Deed,
+    pub(crate) action: ClientAction,
 }
 
 /// What a client has done.
 #[derive(Debug, Clone)]
-pub(crate) enum Deed {
+pub(crate) enum ClientAction {
     Append(SeenAppend),
     /// The broker has not appended a batch.
     Refusal {
@@ -95,7 +95,7 @@ pub(crate) struct SeenAppend {
 /// The response to an append, at the time of the journal's copy.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SeenResponse {
-    pub(crate) fate: ResponseFate,
+    pub(crate) status: ResponseStatus,
     /// Differs for each connection of the journal.
     pub(crate) connection: usize,
     /// Its number on that connection.
@@ -103,7 +103,7 @@ pub(crate) struct SeenResponse {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum ResponseFate {
+pub(crate) enum ResponseStatus {
     /// It can still come, or the client expects none.
     #[default]
     Pending,
@@ -117,12 +117,12 @@ pub(crate) enum ResponseFate {
 
 impl SeenAppend {
     pub(crate) fn is_acknowledged(&self) -> bool {
-        self.response.fate == ResponseFate::Acknowledged
+        self.response.status == ResponseStatus::Acknowledged
     }
 
     /// Whether the client has a reason to send the records again.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        matches!(self.response.fate, ResponseFate::Failed | ResponseFate::Lost)
+        matches!(self.response.status, ResponseStatus::Failed | ResponseStatus::Lost)
     }
 
     pub(crate) fn records(&self) -> u64 {
@@ -175,7 +175,7 @@ pub(crate) struct SeenLeader {
 
 /// The brokers or clients that a fault keeps from working. The time of such a fault is not the client's stall.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Hindrance {
+pub(crate) enum FaultScope {
     /// A careful client could go on.
     Nothing,
     /// The requests to these brokers.
@@ -191,7 +191,7 @@ pub(crate) enum Hindrance {
     Client(String),
 }
 
-impl Hindrance {
+impl FaultScope {
     pub(crate) fn brokers(&self) -> &[i32] {
         match self {
             Self::Brokers(ids) => ids,
@@ -205,7 +205,7 @@ impl Hindrance {
 #[derive(Debug, Clone)]
 pub(crate) struct SeenFault {
     pub(crate) what: String,
-    pub(crate) hindrance: Hindrance,
+    pub(crate) scope: FaultScope,
     pub(crate) from: Millis,
     pub(crate) to: Option<Millis>,
 }

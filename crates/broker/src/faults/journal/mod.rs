@@ -1,7 +1,7 @@
 //! [`Journal`]: what a cluster did and saw, for scenarios and reports.
 //!
 //! It is off until a test starts it; a request then costs one atomic load. It has one entry for each batch, fetch or commit, never for a
-//! record. All its lists have a limit, and it counts what it drops. Handlers write to it through a [`Witness`].
+//! record. All its lists have a limit, and it counts what it drops. Handlers write to it through a [`JournalRecorder`].
 
 mod events;
 mod trace;
@@ -17,9 +17,9 @@ use crate::tasks::Clock;
 
 pub use self::events::ClientName;
 pub(crate) use self::events::{
-    ClientIndex, ClientRole, Coordinated, Deed, Hindrance, JournalCopy, JournalEvent, JournalPartition,
-    JournalStatus, LastCommit, Millis, ResponseFate, SeenAppend, SeenClient, SeenCommit, SeenFault,
-    SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
+    ClientAction, ClientIndex, ClientRole, Coordinated, FaultScope, JournalCopy, JournalEvent,
+    JournalPartition, JournalStatus, LastCommit, Millis, ResponseStatus, SeenAppend, SeenClient, SeenCommit,
+    SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
 };
 pub(crate) use self::trace::{ConnectionTrace, Receipt};
 
@@ -73,13 +73,11 @@ impl Journal {
     }
 
     /// Records a fault, and writes it to the log.
-    pub(crate) fn begin_fault(&self, what: String, hindrance: Hindrance) -> FaultNumber {
+    pub(crate) fn begin_fault(&self, what: String, scope: FaultScope) -> FaultNumber {
         tracing::info!("a fault begins: {what}");
         let state = &mut *self.state.lock();
         state.last_fault += 1;
-        state
-            .active_faults
-            .insert(state.last_fault, SeenFault { what, hindrance, from: self.now(), to: None });
+        state.active_faults.insert(state.last_fault, SeenFault { what, scope, from: self.now(), to: None });
         state.last_fault
     }
 
@@ -111,7 +109,7 @@ impl Journal {
         if self.is_on() {
             let mut state = self.state.lock();
             state.push(
-                JournalEvent { at: self.now(), client: None, broker, deed: Deed::Append(append) },
+                JournalEvent { at: self.now(), client: None, broker, action: ClientAction::Append(append) },
                 None,
             );
         }
@@ -126,16 +124,21 @@ impl Journal {
         }
     }
 
-    /// Returns the witness for a client's request; `None` if the journal is off.
-    pub(crate) fn witness(
+    /// Returns the recorder for a client's request; `None` if the journal is off.
+    pub(crate) fn recorder(
         self: &Arc<Self>,
         broker: i32,
         connection: &Arc<ConnectionTrace>,
         name: impl FnOnce() -> ClientName,
-    ) -> Option<Witness> {
+    ) -> Option<JournalRecorder> {
         self.started.get()?;
         let client = (*connection.client.get_or_init(|| self.connect(name(), connection)))?;
-        Some(Witness { journal: Arc::clone(self), connection: Arc::clone(connection), client, broker })
+        Some(JournalRecorder {
+            journal: Arc::clone(self),
+            connection: Arc::clone(connection),
+            client,
+            broker,
+        })
     }
 
     fn connect(&self, mut name: ClientName, connection: &Arc<ConnectionTrace>) -> Option<ClientIndex> {
@@ -181,7 +184,7 @@ impl Journal {
         let state = self.state.lock();
         let events = state.events.iter().map(|(event, receipt)| {
             let mut event = event.clone();
-            if let (Deed::Append(append), Some(receipt)) = (&mut event.deed, receipt) {
+            if let (ClientAction::Append(append), Some(receipt)) = (&mut event.action, receipt) {
                 append.response = receipt.response();
             }
             event
@@ -233,24 +236,24 @@ impl JournalState {
     }
 }
 
-/// Writes the deeds of one request to the journal.
+/// Writes the actions of one request to the journal.
 #[derive(Debug, Clone)]
-pub(crate) struct Witness {
+pub(crate) struct JournalRecorder {
     journal: Arc<Journal>,
     connection: Arc<ConnectionTrace>,
     client: ClientIndex,
     broker: i32,
 }
 
-impl Witness {
-    pub(crate) fn record(&self, deed: Deed) {
-        self.push(&mut self.journal.state.lock(), deed, None);
+impl JournalRecorder {
+    pub(crate) fn record(&self, action: ClientAction) {
+        self.push(&mut self.journal.state.lock(), action, None);
     }
 
     /// The time is read under the lock, so that the events are sorted.
-    fn push(&self, state: &mut JournalState, deed: Deed, receipt: Option<Arc<Receipt>>) {
+    fn push(&self, state: &mut JournalState, action: ClientAction, receipt: Option<Arc<Receipt>>) {
         let at = self.journal.now();
-        state.push(JournalEvent { at, client: Some(self.client), broker: self.broker, deed }, receipt);
+        state.push(JournalEvent { at, client: Some(self.client), broker: self.broker, action }, receipt);
     }
 
     fn work<'a>(
@@ -297,7 +300,7 @@ impl Witness {
             self.count(work);
         }
         let awaited = (append.acks != 0).then(|| Arc::clone(&receipt));
-        self.push(state, Deed::Append(append), awaited);
+        self.push(state, ClientAction::Append(append), awaited);
         receipt
     }
 
@@ -311,7 +314,7 @@ impl Witness {
             return;
         }
         work.has_jumped = fetch.to <= fetch.from;
-        self.push(state, Deed::Fetch(fetch), None);
+        self.push(state, ClientAction::Fetch(fetch), None);
     }
 
     pub(crate) fn record_commit(
@@ -328,14 +331,14 @@ impl Witness {
                 (work.committed, work.committed_at) = (offset, Some(self.journal.now()));
             }
             let commit = SeenCommit { group: Arc::clone(&group), partition, offset, is_by_member };
-            self.push(state, Deed::Commit(commit), None);
+            self.push(state, ClientAction::Commit(commit), None);
         }
         self.record_last_commit(state, Coordinated::Group(group));
     }
 
     pub(crate) fn record_end_of_transaction(&self, transactional_id: &str, producer_id: i64) {
         let state = &mut *self.journal.state.lock();
-        self.push(state, Deed::EndTransaction { producer_id }, None);
+        self.push(state, ClientAction::EndTransaction { producer_id }, None);
         self.record_last_commit(state, Coordinated::Transaction(shorten(transactional_id)));
     }
 
@@ -407,8 +410,8 @@ mod tests {
     #[test]
     fn check_02_journal_is_off_until_it_is_started() {
         let journal = Arc::new(Journal::default());
-        assert!(journal.witness(1, &Arc::default(), ClientName::default).is_none());
-        journal.begin_fault("black hole 1".to_owned(), Hindrance::BlackHole(1));
+        assert!(journal.recorder(1, &Arc::default(), ClientName::default).is_none());
+        journal.begin_fault("black hole 1".to_owned(), FaultScope::BlackHole(1));
         journal.end_faults(|_, _| true);
         journal.start();
         assert!(journal.copy().unwrap().faults.is_empty());
@@ -418,12 +421,12 @@ mod tests {
     fn reader_has_jumped_until_it_is_sent_a_record() {
         let journal = Arc::new(Journal::default());
         journal.start();
-        let witness = journal.witness(1, &Arc::default(), ClientName::default).unwrap();
+        let recorder = journal.recorder(1, &Arc::default(), ClientName::default).unwrap();
         let partition = JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 };
         for (from, to, has_jumped) in
             [(0, 2, false), (2, 2, false), (9, 9, true), (9, 9, true), (9, 10, false)]
         {
-            witness.record_fetch(SeenFetch { partition, from, to, reads_committed: false });
+            recorder.record_fetch(SeenFetch { partition, from, to, reads_committed: false });
             assert_eq!(journal.status().work[0].has_jumped, has_jumped, "{from}..{to}");
         }
     }
@@ -432,12 +435,12 @@ mod tests {
     async fn check_07_only_a_higher_commit_is_progress() {
         let journal = Arc::new(Journal::default());
         journal.start();
-        let witness = journal.witness(1, &Arc::default(), ClientName::default).unwrap();
+        let recorder = journal.recorder(1, &Arc::default(), ClientName::default).unwrap();
         let partition = JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 };
-        witness.record_fetch(SeenFetch { partition, from: 0, to: 9, reads_committed: false });
+        recorder.record_fetch(SeenFetch { partition, from: 0, to: 9, reads_committed: false });
         for (offset, at) in [(0, None), (2, Some(20)), (2, Some(20)), (1, Some(20)), (3, Some(50))] {
             tokio::time::advance(Duration::from_millis(10)).await;
-            witness.record_commit("g", true, vec![(partition, offset)]);
+            recorder.record_commit("g", true, vec![(partition, offset)]);
             assert_eq!(journal.status().work[0].committed_at, at, "{offset}");
         }
     }
@@ -446,9 +449,9 @@ mod tests {
     fn check_02_full_journal_counts_what_it_drops() {
         let journal = Arc::new(Journal::default());
         journal.start();
-        let witness = journal.witness(1, &Arc::default(), ClientName::default).unwrap();
+        let recorder = journal.recorder(1, &Arc::default(), ClientName::default).unwrap();
         for _ in 0..MAX_EVENTS + 3 {
-            witness.record(Deed::PositionLookup);
+            recorder.record(ClientAction::PositionLookup);
         }
         let state = journal.state.lock();
         assert_eq!((state.events.len(), state.dropped), (MAX_EVENTS, 3));

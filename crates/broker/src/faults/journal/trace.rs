@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::time::Instant;
 
-use super::events::{ClientIndex, ResponseFate, SeenResponse};
+use super::events::{ClientIndex, ResponseStatus, SeenResponse};
 
 /// The part of a connection that the journal keeps.
 #[derive(Debug, Default)]
@@ -65,19 +65,19 @@ impl Receipt {
     pub(super) fn response(&self) -> SeenResponse {
         let has_ended = self.connection.end.get().is_some();
         let is_written = self.connection.written.load(Ordering::Acquire) > self.response;
-        let fate = match (is_written, self.has_failed.load(Ordering::Acquire)) {
-            (true, false) => ResponseFate::Acknowledged,
-            (true, true) => ResponseFate::Failed,
-            (false, _) if has_ended => ResponseFate::Lost,
-            (false, _) => ResponseFate::Pending,
+        let status = match (is_written, self.has_failed.load(Ordering::Acquire)) {
+            (true, false) => ResponseStatus::Acknowledged,
+            (true, true) => ResponseStatus::Failed,
+            (false, _) if has_ended => ResponseStatus::Lost,
+            (false, _) => ResponseStatus::Pending,
         };
-        SeenResponse { fate, connection: Arc::as_ptr(&self.connection).addr(), number: self.response }
+        SeenResponse { status, connection: Arc::as_ptr(&self.connection).addr(), number: self.response }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::ResponseFate::{Acknowledged, Failed, Lost, Pending};
+    use super::ResponseStatus::{Acknowledged, Failed, Lost, Pending};
     use super::*;
 
     #[test]
@@ -90,11 +90,11 @@ mod tests {
         });
         receipts[1].fail();
         connection.count_written(3);
-        assert_eq!(receipts[3].response().fate, Pending);
+        assert_eq!(receipts[3].response().status, Pending);
         connection.close(true);
         connection.count_written(1);
         assert_eq!(
-            receipts.map(|receipt| receipt.response().fate),
+            receipts.map(|receipt| receipt.response().status),
             [Acknowledged, Failed, Acknowledged, Lost]
         );
     }

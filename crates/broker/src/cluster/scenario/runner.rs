@@ -1,4 +1,4 @@
-//! [`Stage`]: the steps that all scenarios share: wait for a client, choose a broker, wait until the client works again.
+//! [`ScenarioRunner`]: the steps that all scenarios share: wait for a client, choose a broker, wait until the client works again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,25 +24,25 @@ const KILL_MARGIN_MS: Millis = 50;
 
 /// Why a scenario ends early.
 #[derive(Debug)]
-pub(super) enum Halt {
+pub(super) enum EarlyEnd {
     NotTested(String),
     /// The client did not work again.
     Stuck(ClientName),
     Failed(ClusterError),
 }
 
-impl From<ClusterError> for Halt {
+impl From<ClusterError> for EarlyEnd {
     fn from(error: ClusterError) -> Self {
         Self::Failed(error)
     }
 }
 
-pub(super) fn not_tested<T>(reason: impl Into<String>) -> Result<T, Halt> {
-    Err(Halt::NotTested(reason.into()))
+pub(super) fn not_tested<T>(reason: impl Into<String>) -> Result<T, EarlyEnd> {
+    Err(EarlyEnd::NotTested(reason.into()))
 }
 
 /// One run of a scenario.
-pub(super) struct Stage<'a> {
+pub(super) struct ScenarioRunner<'a> {
     pub(super) cluster: &'a EmbeddedCluster,
     /// `None` for all topics.
     pub(super) topic: Option<String>,
@@ -56,7 +56,7 @@ pub(super) struct Stage<'a> {
     pub(super) down: Vec<i32>,
 }
 
-impl Stage<'_> {
+impl ScenarioRunner<'_> {
     pub(super) fn now(&self) -> Millis {
         self.cluster.journal.now()
     }
@@ -108,7 +108,7 @@ impl Stage<'_> {
         &self,
         lack: &str,
         is_needed: impl Fn(&Work) -> bool,
-    ) -> Result<Vec<Work>, Halt> {
+    ) -> Result<Vec<Work>, EarlyEnd> {
         let is_new = |work: &&Work| work.count > 0 && work.last_at >= self.began_at;
         if !self.until(self.timeout, |status| status.work.iter().any(|work| is_new(&work))).await {
             return not_tested(format!("no client wrote to or read from {}", self.describe_topic()));
@@ -149,7 +149,7 @@ impl Stage<'_> {
     }
 
     /// Chooses the leader of one of these partitions that another replica can replace, and returns it with all of its work.
-    pub(super) fn choose_leader(&mut self, work: &[Work]) -> Result<(i32, Vec<Work>), Halt> {
+    pub(super) fn choose_leader(&mut self, work: &[Work]) -> Result<(i32, Vec<Work>), EarlyEnd> {
         let state = self.cluster.registry.cluster_state();
         let partition_of =
             |work: &Work| state.topic_by_id(work.partition.topic)?.1.partition(work.partition.number);
@@ -167,14 +167,14 @@ impl Stage<'_> {
     }
 
     /// Returns the time after which a success is not from this broker.
-    pub(super) fn kill(&mut self, id: i32) -> Result<Millis, Halt> {
+    pub(super) fn kill(&mut self, id: i32) -> Result<Millis, EarlyEnd> {
         self.cluster.kill(id)?;
         self.down.push(id);
         Ok(self.now() + KILL_MARGIN_MS)
     }
 
     /// Like [`kill`](Self::kill), with a controlled shutdown.
-    pub(super) async fn stop(&mut self, id: i32) -> Result<Millis, Halt> {
+    pub(super) async fn stop(&mut self, id: i32) -> Result<Millis, EarlyEnd> {
         self.down.push(id);
         self.cluster.stop(id).await?;
         Ok(self.now())
@@ -225,7 +225,7 @@ impl Stage<'_> {
     }
 
     /// Heals the cluster, and waits until the clients of `touched` work again: on these partitions after `since`, or on any from now on.
-    pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), Halt> {
+    pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         self.restore().await?;
         // A client can be without a connection while it backs off. A program tells by itself when it is done.
         let patience =
@@ -242,14 +242,14 @@ impl Stage<'_> {
             if !is_busy(&status, idle, self.timeout)
                 && let Some(client) = status.clients.get(idle.client.0)
             {
-                return Err(Halt::Stuck(client.name.clone()));
+                return Err(EarlyEnd::Stuck(client.name.clone()));
             }
         }
         Ok(())
     }
 
     /// Ends the scenario as not tested unless one of these partitions was used after `since`.
-    pub(super) fn expect_use(&self, touched: &[Work], since: Millis) -> Result<(), Halt> {
+    pub(super) fn expect_use(&self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         let is_touched = |work: &Work| touched.iter().any(|before| before.partition == work.partition);
         if self.status().work.iter().any(|work| work.last_at > since && is_touched(work)) {
             return Ok(());
@@ -266,7 +266,7 @@ struct Healed {
     ends_count_at: Millis,
 }
 
-/// Returns work that its client has not taken up again. See [`Stage::finish`].
+/// Returns work that its client has not taken up again. See [`ScenarioRunner::finish`].
 fn find_idle<'a>(
     status: &JournalStatus,
     touched: &'a [Work],

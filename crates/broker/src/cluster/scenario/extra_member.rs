@@ -1,4 +1,4 @@
-//! [`Intruder`]: a member that joins a group, holds partitions without reading, and leaves. It calls the coordinator directly.
+//! [`ExtraMember`]: a member that joins a group, holds partitions without reading, and leaves. It calls the coordinator directly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ const REBALANCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long it waits for partitions in a stable group. With the cooperative protocols, they come after the others' next heartbeat.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Why a visit has tested nothing. It completes a sentence about the intruder.
+/// Why a visit has tested nothing. It completes a sentence about the extra member.
 type VisitResult = Result<(), String>;
 
 fn refused(code: ErrorCode) -> String {
@@ -47,20 +47,20 @@ fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
     encode_embedded(&subscription, version.min(ConsumerProtocolSubscription::VERSIONS.max))
 }
 
-pub(super) struct Intruder<'a> {
+pub(super) struct ExtraMember<'a> {
     pub(super) cluster: &'a EmbeddedCluster,
     pub(super) group: &'a str,
     pub(super) hold: Duration,
 }
 
-/// Decides when the intruder leaves.
-struct Stay {
+/// Decides when the extra member leaves.
+struct LeaveTimer {
     hold: Duration,
     joined_at: Instant,
     assigned_at: Option<Instant>,
 }
 
-impl Stay {
+impl LeaveTimer {
     /// `None` while it stays.
     fn check(&mut self, has_partitions: bool) -> Option<VisitResult> {
         if has_partitions {
@@ -75,7 +75,7 @@ impl Stay {
     }
 }
 
-impl Intruder<'_> {
+impl ExtraMember<'_> {
     pub(super) async fn visit(&self, limit: Duration) -> VisitResult {
         let visit = async {
             let broker = self.cluster.group_coordinator(self.group).map_err(refused)?;
@@ -91,8 +91,8 @@ impl Intruder<'_> {
         visited
     }
 
-    fn stay(&self) -> Stay {
-        Stay { hold: self.hold, joined_at: Instant::now(), assigned_at: None }
+    fn leave_timer(&self) -> LeaveTimer {
+        LeaveTimer { hold: self.hold, joined_at: Instant::now(), assigned_at: None }
     }
 
     async fn visit_classic(&self, broker: &BrokerContext, group: GroupDescription) -> VisitResult {
@@ -117,7 +117,7 @@ impl Intruder<'_> {
             require_known_member: false,
             supports_skipping_assignment: false,
         };
-        let mut stay = None;
+        let mut leave_timer = None;
         loop {
             let JoinResult::Joined(joined) =
                 broker.groups.join(join.clone()).await.receive().await.map_err(refused)?
@@ -148,7 +148,9 @@ impl Intruder<'_> {
                 generation: joined.generation,
                 supports_member_epochs: false,
             };
-            match Self::hold_generation(broker, member, stay.get_or_insert_with(|| self.stay())).await {
+            match Self::hold_generation(broker, member, leave_timer.get_or_insert_with(|| self.leave_timer()))
+                .await
+            {
                 Ok(visited) => return visited,
                 Err(ErrorCode::REBALANCE_IN_PROGRESS) => {}
                 Err(code) => return Err(refused(code)),
@@ -159,7 +161,7 @@ impl Intruder<'_> {
     async fn hold_generation(
         broker: &BrokerContext,
         member: MemberInGeneration,
-        stay: &mut Stay,
+        leave_timer: &mut LeaveTimer,
     ) -> Result<VisitResult, ErrorCode> {
         let sync = SyncGroup {
             group_id: member.group_id.clone(),
@@ -175,7 +177,8 @@ impl Intruder<'_> {
             .unwrap_or_default()
             .assigned_partitions;
         loop {
-            if let Some(visited) = stay.check(topics.iter().any(|topic| !topic.partitions.is_empty())) {
+            if let Some(visited) = leave_timer.check(topics.iter().any(|topic| !topic.partitions.is_empty()))
+            {
                 return Ok(visited);
             }
             sleep(HEARTBEAT_INTERVAL).await;
@@ -202,7 +205,7 @@ impl Intruder<'_> {
             topic_partitions: Some(Vec::new()),
             ..Default::default()
         };
-        let mut stay = self.stay();
+        let mut leave_timer = self.leave_timer();
         loop {
             let heartbeat = ConsumerHeartbeat {
                 request: request.clone(),
@@ -227,7 +230,7 @@ impl Intruder<'_> {
                         .collect(),
                 );
             }
-            if let Some(visited) = stay
+            if let Some(visited) = leave_timer
                 .check(request.topic_partitions.iter().flatten().any(|topic| !topic.partitions.is_empty()))
             {
                 return visited;
