@@ -13,7 +13,7 @@
 //! 6. `coordinator`: groups, transactions and the state of share groups. `node/share_partition` has the locks of their records.
 //! 7. `replica_manager`: the partitions of this broker, with their roles, their logs (`milena_storage`) and their waiting requests.
 //! 8. `cluster`: [`EmbeddedCluster`] starts several brokers with one registry, and can kill, stop, restart and pause them. `faults`
-//!    contains further faults. It also plays a [`Scenario`] against clients, and makes a [`Report`] of what they lost.
+//!    contains further faults. It also plays a [`scenario`] against clients, and makes a [`report`] of what they lost.
 //! 9. `tasks`: what a broker needs from the process: tasks, clock, blocking threads, memory limits.
 //!
 //! Blocking: appends to the page cache and reads from it are short copies, and run on the threads of the runtime. Everything that may wait
@@ -63,10 +63,8 @@ mod tests;
 
 pub use broker::{Broker, StartedOrJoined};
 pub use cluster::{
-    BrokerState, BrokerStatus, ClientRate, ClientSummary, ClientTraffic, ClusterError, EmbeddedCluster,
-    EmbeddedClusterBuilder, Evidence, FaultSpan, Finding, FindingKind, GroupMemberStatus, GroupOffset,
-    GroupStatus, GroupWait, LeaderChange, NewRecord, Play, PlayedScenario, Program, RecordsWait, Report,
-    ReportRequest, Scenario, StoredRecord, Timeline, UnknownScenario, Verdict,
+    BrokerState, BrokerStatus, ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, GroupMemberStatus,
+    GroupOffset, GroupStatus, GroupWait, NewRecord, RecordsWait, StoredRecord, report, scenario,
 };
 #[doc(hidden)]
 pub use cluster::{ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask};
@@ -78,7 +76,6 @@ pub use configs::{
 pub use error::BrokerError;
 #[doc(hidden)]
 pub use faults::MockedPartition;
-pub use faults::journal::ClientName;
 pub use faults::{ClientStatus, FaultGuard, Intercept, InterceptAction};
 pub use milena_metrics::otlp::PayloadError;
 pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};

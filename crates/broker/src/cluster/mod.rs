@@ -5,9 +5,9 @@ mod error;
 mod faults;
 mod groups;
 mod records;
-mod report;
+pub mod report;
 mod runtime;
-mod scenario;
+pub mod scenario;
 mod secured;
 mod service;
 mod status;
@@ -47,11 +47,6 @@ pub use self::builder::EmbeddedClusterBuilder;
 pub use self::error::ClusterError;
 pub use self::groups::{GroupMemberStatus, GroupOffset, GroupStatus};
 pub use self::records::{NewRecord, StoredRecord};
-pub use self::report::{
-    ClientRate, ClientSummary, Evidence, FaultSpan, Finding, FindingKind, LeaderChange, Report,
-    ReportRequest, Timeline, Verdict,
-};
-pub use self::scenario::{ClientTraffic, Play, PlayedScenario, Program, Scenario, UnknownScenario};
 pub use self::service::{ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask};
 pub use self::status::{BrokerState, BrokerStatus};
 pub use self::waits::{GroupWait, RecordsWait};

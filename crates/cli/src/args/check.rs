@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use milena_broker::Scenario;
+use milena_broker::scenario::Scenario;
 
 use super::property::{SettingParser, setting};
 use super::topic_spec::TopicSpec;

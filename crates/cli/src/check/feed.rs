@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use milena::producer::partition_for_key;
-use milena_broker::{ClientTraffic, ClusterError, EmbeddedCluster, NewRecord};
+use milena_broker::scenario::ClientTraffic;
+use milena_broker::{ClusterError, EmbeddedCluster, NewRecord};
 use milena_schemas::dynamic::JsonEncoder;
 use milena_schemas::server::ClusterExt as _;
 use milena_schemas::{ParsedSchema, SchemaRegistry, Version};

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use indicatif::{ProgressBar, ProgressStyle};
-use milena_broker::{BrokerConfig, Scenario};
+use milena_broker::BrokerConfig;
+use milena_broker::scenario::Scenario;
 use tokio::task::JoinSet;
 
 use self::feed::FeedFile;

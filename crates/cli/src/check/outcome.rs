@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use milena_broker::{FindingKind, Report, Scenario, Verdict};
+use milena_broker::report::{FindingKind, Report, Verdict};
+use milena_broker::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use crate::html_report::{HtmlReport, HtmlRun};

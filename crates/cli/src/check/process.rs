@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use milena_broker::Program;
+use milena_broker::scenario::Program;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 

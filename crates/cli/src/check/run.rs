@@ -8,10 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use milena_broker::{
-    BrokerError, ClientTraffic, ClusterError, EmbeddedCluster, FindingKind, GroupOffset, Program as _,
-    ReportRequest, Scenario, Verdict,
-};
+use milena_broker::report::{FindingKind, ReportRequest, Verdict};
+use milena_broker::scenario::{ClientTraffic, Program as _, Scenario};
+use milena_broker::{BrokerError, ClusterError, EmbeddedCluster, GroupOffset};
 use milena_schemas::server::{ClusterBuilderExt, ClusterExt as _};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;

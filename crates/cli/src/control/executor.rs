@@ -3,7 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use milena_broker::{BrokerState, ClusterError, EmbeddedCluster, FsyncPolicy, Scenario};
+use milena_broker::scenario::Scenario;
+use milena_broker::{BrokerState, ClusterError, EmbeddedCluster, FsyncPolicy};
 use milena_control::{
     BegunFault, ClusterStatus, Command, ControlError, ControlErrorKind, ReportedBroker, ReportedClient,
     ReportedPartition, WatchedCluster,

@@ -7,7 +7,7 @@ mod timeline;
 
 use std::fmt::{self, Display, Formatter};
 
-use milena_broker::{ClientSummary, Evidence, Finding, FindingKind, Report, Verdict};
+use milena_broker::report::{ClientSummary, Evidence, Finding, FindingKind, Report, Verdict};
 
 use self::escaped::Escaped;
 use self::timeline::{seconds, write_timeline};

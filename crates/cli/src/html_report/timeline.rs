@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use milena_broker::{FaultSpan, LeaderChange, Report};
+use milena_broker::report::{FaultSpan, LeaderChange, Report};
 
 use super::escaped::Escaped;
 use crate::output::count;

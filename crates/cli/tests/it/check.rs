@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use milena::consumer::OffsetReset;
 use milena::{Consumer, Producer, Record};
-use milena_broker::{EmbeddedCluster, NewRecord, Program, Scenario};
+use milena_broker::scenario::{Program, Scenario};
+use milena_broker::{EmbeddedCluster, NewRecord};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde_json::Value;
 use tokio::sync::Notify;

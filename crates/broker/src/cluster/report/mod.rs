@@ -34,6 +34,7 @@ pub use self::types::{
     ClientRate, ClientSummary, Evidence, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline,
     Verdict,
 };
+pub use crate::faults::journal::ClientName;
 
 /// See [`EmbeddedCluster::report`].
 #[derive(Debug)]

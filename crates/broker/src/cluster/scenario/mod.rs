@@ -87,7 +87,8 @@ impl EmbeddedCluster {
     /// play one after the other. If the future is dropped, the brokers that it has killed leave_timer down.
     ///
     /// ```no_run
-    /// # use milena_broker::{ClusterError, EmbeddedCluster, Scenario};
+    /// # use milena_broker::scenario::Scenario;
+    /// # use milena_broker::{ClusterError, EmbeddedCluster};
     /// # async fn test(cluster: EmbeddedCluster) -> Result<(), ClusterError> {
     /// cluster.play(Scenario::UnreplicatedLeaderDies, "invoices").await?;
     /// cluster.report().await?.assert_clean();

@@ -7,6 +7,8 @@ use milena_protocol::messages::MetadataRequest;
 use milena_protocol::records::Seal;
 use tokio::time::{MissedTickBehavior, interval};
 
+use crate::cluster::report::*;
+use crate::cluster::scenario::*;
 use crate::cluster::*;
 use crate::network::BROKER_CLIENT_ID;
 use crate::tests::test_cluster::{connect, produce_request, record};
