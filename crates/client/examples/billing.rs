@@ -3,7 +3,7 @@
 //! ```sh
 //! cargo build -p milena --example billing
 //! milena check --topic orders:3 --topic invoices:3 --feed orders=examples/data/earthquakes.jsonl \
-//!     --expect-keys orders:invoices -- target/debug/examples/billing commit=after-work consumer.auto.offset.reset=earliest
+//!     -- target/debug/examples/billing commit=after-work consumer.auto.offset.reset=earliest
 //! ```
 //!
 //! Without `commit=after-work`, it commits automatically and does not wait for its invoices, so a crash can lose some. With

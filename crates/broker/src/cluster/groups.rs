@@ -196,7 +196,7 @@ impl EmbeddedCluster {
     }
 
     /// Repeats `ask` until it succeeds: all its errors are those of a coordinator that moves.
-    async fn ask_coordinator<'a, T>(
+    pub(super) async fn ask_coordinator<'a, T>(
         &self,
         what: &str,
         ask: impl Fn() -> BoxFuture<'a, Result<T, ErrorCode>>,

@@ -110,7 +110,7 @@ use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::ControlRequestHandler;
 use crate::control_plane::controller::ControllerError;
 use crate::error::shorten_message;
-use crate::faults::journal::{ClientAction, ClientName, JournalRecorder};
+use crate::faults::journal::{ClientName, JournalRecorder};
 use crate::faults::{ClientActivity, SelectedRequest};
 use crate::network::{ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler};
 use crate::node::BrokerContext;
@@ -291,11 +291,7 @@ impl KafkaApis {
         if row.api != ApiKey::ApiVersions
             && let Some(recorder) = context.recorder()
         {
-            match row.api {
-                ApiKey::Metadata => recorder.record_metadata_request(),
-                ApiKey::OffsetFetch => recorder.record(ClientAction::PositionLookup),
-                _ => {}
-            }
+            recorder.record_request(row.api);
         }
         let intercepted = self.broker.faults.intercepts.intercept(&SelectedRequest {
             broker: self.broker.config.node_id,

@@ -100,6 +100,7 @@ pub(super) struct PendingJournalCommit {
     recorder: Option<JournalRecorder>,
     group: String,
     is_by_member: bool,
+    is_transactional: bool,
     offsets: Vec<(JournalPartition, i64)>,
 }
 
@@ -114,6 +115,7 @@ impl PendingJournalCommit {
             recorder: Some(recorder),
             group: committer.group_id.clone(),
             is_by_member: !committer.member_id.is_empty() || context.api == ApiKey::TxnOffsetCommit,
+            is_transactional: context.api == ApiKey::TxnOffsetCommit,
             offsets: each(offsets, |(_, number, value)| {
                 (JournalPartition { topic: value.topic_id, number: *number }, value.offset)
             }),
@@ -122,7 +124,7 @@ impl PendingJournalCommit {
 
     pub(super) fn record(self) {
         if let Some(recorder) = self.recorder {
-            recorder.record_commit(&self.group, self.is_by_member, self.offsets);
+            recorder.record_commit(&self.group, self.is_by_member, self.is_transactional, self.offsets);
         }
     }
 }

@@ -4,26 +4,29 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use milena_broker::scenario::Scenario;
 
+use super::fault::Fault;
 use super::property::{SettingParser, setting};
 use super::topic_spec::TopicSpec;
 use crate::settings::Property;
 
 const EXAMPLES: &str = "\
 Examples:
-  milena check --topic orders:6 --topic invoices:6 --feed orders=orders.jsonl --expect-keys orders:invoices -- python service.py
-  milena check --topic events --scenario dead-host --max-stall 10s -- ./producer --brokers {bootstrap}
+  milena check --feed orders=orders.jsonl -- python service.py
+  milena check --feed orders=orders.jsonl --reset 'rm -f shop.db*' --observe 'sqlite3 shop.db \"select * from invoices\"' -- ./billing
+  milena check --drive ./post-orders.sh -- ./http-gateway --brokers {bootstrap}
 
-Exit codes: 0 passed; 1 a finding fails, or the program failed; 2 invalid command line; 3 nothing could be tested, a scenario of
---scenario was not tested, or evidence is missing; 130 interrupted.";
+Exit codes: 0 passed; 1 a result differed, records were lost, or the program stopped making progress; 2 invalid command line;
+3 undecided; 130 interrupted.";
 
-/// Run a program through failures of brokers, and report what it lost, doubled or waited for
+/// Crash a service and its brokers, and check that its results stay the same
 ///
-/// Each scenario gets a new cluster of three brokers in memory, and a new run of the command. The command finds the brokers in
-/// KAFKA_BOOTSTRAP_SERVERS, and the scenario in MILENA_SCENARIO. {bootstrap} and {scenario} in its arguments are replaced. A program that
-/// does not end gets SIGTERM when its input is handled.
+/// The program first runs twice without faults, which defines the right result. It then runs once for each fault, and must produce that
+/// result again. Each run gets a new cluster of three brokers in memory. The program finds them in KAFKA_BOOTSTRAP_SERVERS, an empty
+/// directory in MILENA_RUN_DIR, and the name of the run in MILENA_SCENARIO. {bootstrap}, {dir} and {scenario} in its arguments are
+/// replaced. It is restarted if it exits, and gets SIGTERM at the end of each run.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CheckArgs {
@@ -37,35 +40,58 @@ pub(crate) struct CheckArgs {
     /// be repeated
     #[arg(long = "feed", value_name = "TOPIC=FILE", value_parser = feed)]
     pub(crate) feeds: Vec<(String, PathBuf)>,
-    /// The lines of --feed begin with their keys, up to this text
-    #[arg(long, value_name = "TEXT", requires = "feeds", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    /// Write the lines of a file to a topic before the program starts, such as the table of a join. May be repeated
+    #[arg(long = "preload", value_name = "TOPIC=FILE", value_parser = feed)]
+    pub(crate) preloads: Vec<(String, PathBuf)>,
+    /// A shell command that sends requests to the program, and prints a unique id for each one that was accepted. Each id must reach a key, a
+    /// value or a line of --observe
+    #[arg(long, value_name = "COMMAND", conflicts_with = "feeds")]
+    pub(crate) drive: Option<String>,
+    /// A shell command that prints the program's results outside of Kafka, such as the rows of a table, in any order
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) observe: Option<String>,
+    /// A shell command that deletes the program's state outside of Kafka. It runs before each run
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) reset: Option<String>,
+    /// The lines of --feed and --preload begin with their keys, up to this text
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) key_separator: Option<String>,
-    /// Lines per second while a scenario plays. The rest follows at once [default: the file in 30 s, but 10 to 1000]
+    /// Lines per second in the first run without faults [default: all lines in 10 s]
     #[arg(long, value_name = "N", requires = "feeds", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
-    /// Fail unless each key of the topic IN reaches the topic OUT. May be repeated
-    #[arg(long, value_name = "IN:OUT", value_parser = topic_pair)]
-    pub(crate) expect_keys: Vec<(String, String)>,
+    /// Leave a topic out of the result, such as one for metrics. May be repeated
+    #[arg(long = "ignore-topic", value_name = "TOPIC", value_parser = topic_name)]
+    pub(crate) ignored_topics: Vec<String>,
+    /// Leave a JSON field out of the comparison, such as meta.attempt, or @key for the key. May be repeated
+    #[arg(long = "ignore-field", value_name = "PATH")]
+    pub(crate) ignored_fields: Vec<String>,
+    /// Compare the whole records of a topic, the latest value of each key, or only the keys. May be repeated [default: the strictest form in
+    /// which the runs without faults agree]
+    #[arg(long, value_name = "TOPIC=records|latest|keys", value_parser = compare)]
+    pub(crate) compare: Vec<(String, CompareMode)>,
+    /// Accept a missing record if the program has written it to this topic instead. May be repeated
+    #[arg(long = "dead-letter-topic", value_name = "TOPIC", value_parser = topic_name)]
+    pub(crate) dead_letter_topics: Vec<String>,
     /// Fail if a record is written twice
     #[arg(long)]
     pub(crate) exactly_once: bool,
     /// Fail if a client stalls for longer, such as 10s
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) max_stall: Option<Duration>,
-    /// Play only this scenario. May be repeated [default: all that fit the program]
+    /// Play only this fault. May be repeated [default: all that fit the program]
     #[arg(long = "scenario", value_name = "NAME", value_parser = scenario())]
-    pub(crate) scenarios: Vec<Scenario>,
+    pub(crate) scenarios: Vec<String>,
     /// Repeat the choices of an earlier check
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
     /// The variable that gets the bootstrap list
     #[arg(long, value_name = "NAME", default_value = "KAFKA_BOOTSTRAP_SERVERS", value_parser = variable)]
     pub(crate) env: String,
-    /// The port of the first broker, for a program with a fixed address. The others use the next three. Scenarios then run one at a time
+    /// The port of the first broker, for a program with a fixed address. The others use the next two
     #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_532))]
     pub(crate) port: Option<u16>,
     /// Run a schema registry with the brokers. The command finds its URL in SCHEMA_REGISTRY_URL, and {schema-registry} in its arguments is
-    /// replaced. With a fixed port, scenarios run one at a time
+    /// replaced
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "0")]
     pub(crate) schema_registry: Option<u16>,
     /// The variable that gets the URL of the schema registry
@@ -75,10 +101,10 @@ pub(crate) struct CheckArgs {
     /// TOPIC-value. May be repeated
     #[arg(long = "feed-schema", value_name = "TOPIC=FILE", requires = "schema_registry", value_parser = feed)]
     pub(crate) feed_schemas: Vec<(String, PathBuf)>,
-    /// How many scenarios run side by side. Use 1 for a program that cannot run twice, for example because it opens a port
-    #[arg(short, long, value_name = "N", default_value = "4", conflicts_with = "port", value_parser = clap::value_parser!(u8).range(1..))]
+    /// How many faults are played side by side, for a program whose copies share no port, file or database
+    #[arg(short, long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
     pub(crate) jobs: u8,
-    /// How long the program may do nothing: at its start, after a fault, and with input left
+    /// How long the program may make no progress, at its start or while its result is incomplete
     #[arg(long, value_name = "DURATION", default_value = "90s", value_parser = duration)]
     pub(crate) timeout: Duration,
     /// A broker setting with its Kafka name. May be repeated
@@ -90,7 +116,7 @@ pub(crate) struct CheckArgs {
     /// Write the report as one HTML file, with a time line of faults, leaders and the rate of each client
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// Keep all output of the program, in one file for each scenario
+    /// Keep all output of the program, in one file for each run
     #[arg(long, value_name = "DIR")]
     pub(crate) logs: Option<PathBuf>,
     /// The program and its arguments
@@ -98,10 +124,22 @@ pub(crate) struct CheckArgs {
     pub(crate) command: Vec<String>,
 }
 
-fn scenario() -> impl TypedValueParser<Value = Scenario> {
-    let names =
-        Scenario::ALL.map(|scenario| PossibleValue::new(scenario.name()).help(scenario.description()));
-    PossibleValuesParser::new(names).try_map(|name| name.parse())
+/// What is compared in a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CompareMode {
+    Records,
+    /// Records without their numbers of copies, for a program that writes duplicates even without faults.
+    Distinct,
+    /// The latest value of each key.
+    Latest,
+    Keys,
+}
+
+fn scenario() -> PossibleValuesParser {
+    let faults = Fault::all().map(|fault| PossibleValue::new(fault.name()).help(fault.description()));
+    PossibleValuesParser::new(
+        faults.chain([PossibleValue::new(Scenario::ClientCrashes.name()).help("all crashes that apply")]),
+    )
 }
 
 fn topic_name(text: &str) -> Result<String, String> {
@@ -118,10 +156,14 @@ fn feed(text: &str) -> Result<(String, PathBuf), String> {
     Ok((topic_name(topic)?, file.into()))
 }
 
-fn topic_pair(text: &str) -> Result<(String, String), String> {
-    let pair = text.split_once(':').filter(|(input, output)| input != output);
-    let (input, output) = pair.ok_or("expected two different topics, such as orders:invoices")?;
-    Ok((topic_name(input)?, topic_name(output)?))
+fn compare(text: &str) -> Result<(String, CompareMode), String> {
+    let (topic, mode) = match text.split_once('=') {
+        Some((topic, "records")) => (topic, CompareMode::Records),
+        Some((topic, "latest")) => (topic, CompareMode::Latest),
+        Some((topic, "keys")) => (topic, CompareMode::Keys),
+        _ => return Err("expected TOPIC=records, TOPIC=latest or TOPIC=keys".to_owned()),
+    };
+    Ok((topic_name(topic)?, mode))
 }
 
 fn variable(text: &str) -> Result<String, &'static str> {

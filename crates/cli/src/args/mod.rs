@@ -4,10 +4,11 @@ pub(crate) mod acls;
 pub(crate) mod admin;
 mod bootstrap;
 mod broker;
-mod check;
+pub(crate) mod check;
 mod cluster;
 mod consume;
 mod doctor;
+pub(crate) mod fault;
 pub(crate) mod groups;
 mod help;
 mod manuals;
@@ -58,7 +59,7 @@ Examples:
   milena broker --data /tmp/kafka --port 9092                   a broker for other programs
   milena doctor -b kafka1:9092,kafka2:9092                      what is wrong with a cluster, or with the way to it
   milena broker --brokers 3                                     a cluster of three brokers; `milena cluster` can break and heal it
-  milena check --topic orders -- python service.py              what a program loses when brokers fail
+  milena check --feed orders=orders.jsonl -- python service.py  what a service loses in a crash
   milena ui --brokers 3                                         a web page that shows a cluster, with buttons that break it
 
 Exit codes: 0 success; 1 failure, with the reason on standard error; 2 invalid command line; 130 interrupted before all records

@@ -1,62 +1,73 @@
-//! [`CheckOutcome`]: the result of a check. It is the content of `--json`.
+//! [`CheckOutcome`]: the report of a check, as text, JSON and HTML.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use milena_broker::report::{FindingKind, Report, Verdict};
-use milena_broker::scenario::Scenario;
-use serde::{Deserialize, Serialize};
+use milena_broker::report::{Report, Verdict};
+use serde::Serialize;
 
+use super::rules::verdict::{CheckVerdict, Judgement};
+use super::supervisor::times;
 use crate::html_report::{HtmlReport, HtmlRun};
+use crate::output::printable;
 
-/// The result of all scenarios.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct CheckOutcome {
-    pub(crate) command: Vec<String>,
-    pub(crate) seed: u64,
-    pub(crate) exit_code: u8,
-    pub(crate) runs: Vec<ScenarioRun>,
+/// The content of `--json`.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct CheckOutcome {
+    pub(super) command: Vec<String>,
+    pub(super) seed: u64,
+    pub(super) exit_code: u8,
+    /// The runs without faults as one entry, and then one for each fault.
+    pub(super) runs: Vec<RunOutcome>,
+    /// The faults that do not apply, by the reason.
+    pub(super) skipped: BTreeMap<&'static str, Vec<&'static str>>,
 }
 
-/// The result of one scenario.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ScenarioRun {
-    pub(crate) scenario: Scenario,
-    /// The verdict of the report, unless the program has failed.
-    pub(crate) verdict: Verdict,
-    pub(crate) program_failure: Option<String>,
-    /// How the program's last run ended, such as `exit status: 0`.
-    pub(crate) program_exit: Option<String>,
-    pub(crate) notes: Vec<String>,
+#[derive(Debug, Default, Serialize)]
+pub(super) struct RunOutcome {
+    pub(super) scenario: &'static str,
+    pub(super) description: &'static str,
+    #[serde(flatten)]
+    pub(super) judgement: Judgement,
+    /// One sentence for each time that the fault has stopped the program.
+    pub(super) stops: Vec<String>,
+    pub(super) missing: u64,
+    pub(super) unexpected: u64,
+    pub(super) duplicates: u64,
+    /// The command that plays this run again.
+    pub(super) repeat: String,
     /// The end of the program's standard output and standard error.
-    pub(crate) output_tail: String,
-    /// The number of lines that `--feed` has written.
-    pub(crate) fed: u64,
-    pub(crate) report: Report,
-}
-
-/// Returns the exit code of a check. `is_named` if the user has chosen the scenarios.
-pub(super) fn exit_code(verdicts: &[Verdict], is_named: bool) -> u8 {
-    let has = |verdict| verdicts.contains(&verdict);
-    let is_any_tested = has(Verdict::Passed) || has(Verdict::Slow);
-    if has(Verdict::Failed) {
-        1
-    } else if has(Verdict::Incomplete) || !is_any_tested || (is_named && has(Verdict::NotTested)) {
-        3
-    } else {
-        0
-    }
+    pub(super) output_tail: String,
+    /// What the brokers saw.
+    pub(super) report: Report,
 }
 
 impl CheckOutcome {
+    /// The worst verdict of its runs. A check that has played no fault cannot pass.
+    pub(super) fn verdict(&self) -> CheckVerdict {
+        let best = if self.runs.len() > 1 { CheckVerdict::Passed } else { CheckVerdict::Undecided };
+        self.runs.iter().map(|run| run.judgement.verdict).fold(best, CheckVerdict::max)
+    }
+
     /// The content of `--html`.
     pub(super) fn to_html(&self) -> String {
-        let runs = self.runs.iter().map(|run| HtmlRun {
-            name: run.scenario.name(),
-            description: run.scenario.description(),
-            verdict: run.verdict,
+        let lines: Vec<Vec<String>> = self.runs.iter().map(RunOutcome::lines).collect();
+        let runs = self.runs.iter().zip(&lines).map(|(run, lines)| HtmlRun {
+            name: run.scenario,
+            description: run.description,
+            verdict: match run.judgement.verdict {
+                CheckVerdict::Passed => Verdict::Passed,
+                CheckVerdict::Undecided => Verdict::Incomplete,
+                CheckVerdict::Failed => Verdict::Failed,
+            },
             report: &run.report,
-            notes: &run.notes,
-            program_failure: run.program_failure.as_deref(),
+            notes: lines,
+            program_failure: run
+                .judgement
+                .facts
+                .first()
+                .filter(|_| run.judgement.verdict == CheckVerdict::Failed)
+                .map(String::as_str),
             output_tail: &run.output_tail,
         });
         let (command, summary) = (self.command.join(" "), self.summary());
@@ -64,65 +75,120 @@ impl CheckOutcome {
             .to_string()
     }
 
-    /// The last line of the text.
+    /// The end of the text.
     pub(super) fn summary(&self) -> String {
-        let count = |verdicts: &[Verdict], name: &str| {
-            let count = self.runs.iter().filter(|run| verdicts.contains(&run.verdict)).count();
-            (count > 0).then(|| format!("{count} {name}"))
-        };
-        let parts = [
-            count(&[Verdict::Failed], "failed"),
-            count(&[Verdict::Passed, Verdict::Slow], "passed"),
-            count(&[Verdict::Incomplete], "incomplete"),
-            count(&[Verdict::NotTested], "not tested"),
-        ];
-        let parts: Vec<String> = parts.into_iter().flatten().collect();
-        format!("{}. Repeat the choices with --seed {}.", parts.join(", "), self.seed)
+        let skipped = self
+            .skipped
+            .iter()
+            .map(|(reason, names)| format!("Not played, because {reason}: {}.\n", names.join(", ")));
+        let count = |verdict| self.runs.iter().skip(1).filter(|run| run.judgement.verdict == verdict).count();
+        format!(
+            "{}Verdict: {}. Faults: {} passed, {} failed, {} undecided. Seed: {}.",
+            skipped.collect::<String>(),
+            self.verdict(),
+            count(CheckVerdict::Passed),
+            count(CheckVerdict::Failed),
+            count(CheckVerdict::Undecided),
+            self.seed
+        )
     }
 }
 
-impl fmt::Display for ScenarioRun {
+impl RunOutcome {
+    fn lines(&self) -> Vec<String> {
+        let (mut lines, has_passed) = (Vec::new(), self.judgement.verdict == CheckVerdict::Passed);
+        if self.judgement.verdict == CheckVerdict::Failed {
+            lines.push(format!("Fault: {}.", self.description));
+            lines.extend(self.stops.iter().map(|stop| format!("  {stop}")));
+        }
+        lines.extend(self.judgement.facts.iter().cloned());
+        lines.extend(self.judgement.advice.iter().map(|advice| format!("Advice: {advice}")));
+        if !has_passed {
+            lines.push(format!("Repeat: {}", self.repeat));
+        }
+        lines
+    }
+}
+
+impl fmt::Display for RunOutcome {
+    /// The program chooses its records and its output, and must not control the terminal with them.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:<26} {}", self.scenario, self.verdict)?;
-        for line in self.program_failure.iter().chain(&self.report.lines()).chain(&self.notes) {
+        let rounds = if self.stops.is_empty() {
+            String::new()
+        } else {
+            format!(" (played {})", times(self.stops.len()))
+        };
+        writeln!(f, "{:<26} {}{rounds}", self.scenario, self.judgement.verdict)?;
+        for line in self.lines().iter().flat_map(|text| text.lines()) {
             writeln!(f, "  {}", printable(line))?;
         }
-        let has_hung = self.report.findings.iter().any(|finding| {
-            finding.fails && matches!(finding.kind, FindingKind::Stalled | FindingKind::Unfinished)
-        });
-        let is_unexplained = self.program_failure.is_some() || has_hung || self.report.clients.is_empty();
-        if is_unexplained && !self.output_tail.is_empty() {
-            writeln!(f, "  The end of its output:")?;
-            self.output_tail.lines().try_for_each(|line| writeln!(f, "  | {}", printable(line)))?;
+        if self.judgement.shows_output && !self.output_tail.is_empty() {
+            writeln!(f, "  The end of the program's output:")?;
+            self.output_tail
+                .lines()
+                .try_for_each(|line| writeln!(f, "  | {}", printable(&line.replace('\t', "    "))))?;
         }
         Ok(())
     }
 }
 
-/// The program chooses its client.id and its output, and must not control the terminal with them.
-fn printable(line: &str) -> String {
-    line.replace(|character: char| character.is_control() && character != '\t', "\u{fffd}")
+/// Returns the command line `words` for a shell, with this seed, only this fault, and without the options that would overwrite a report.
+pub(super) fn repeat_command(words: &[String], fault: Option<&str>, seed: u64) -> String {
+    const REPLACED: [&str; 4] = ["--scenario", "--seed", "--json", "--html"];
+    let (options, program) =
+        words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+    let (mut options, mut kept) = (options.iter(), Vec::new());
+    while let Some(word) = options.next() {
+        match word.split_once('=') {
+            Some((name, _)) if REPLACED.contains(&name) => {}
+            None if REPLACED.contains(&word.as_str()) => _ = options.next(),
+            _ => kept.push(quote(word)),
+        }
+    }
+    kept.extend(fault.map(|name| format!("--scenario {name}")));
+    kept.push(format!("--seed {seed}"));
+    kept.extend(program.iter().map(|word| quote(word)));
+    kept.join(" ")
+}
+
+fn quote(word: &str) -> String {
+    let is_plain = !word.is_empty()
+        && word.chars().all(|letter| letter.is_alphanumeric() || "-_=+:,./@".contains(letter));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]
 mod tests {
-    use Verdict::{Failed, Incomplete, NotTested, Passed, Slow};
+    use CheckVerdict::{Failed, Passed, Undecided};
 
     use super::*;
 
     #[test]
-    fn check_14_exit_code_is_0_only_if_something_was_tested() {
-        let cases: [(&[Verdict], bool, u8); 7] = [
-            (&[Passed, Slow], true, 0),
-            (&[Passed, NotTested], false, 0),
-            (&[Passed, NotTested], true, 3),
-            (&[NotTested, NotTested], false, 3),
-            (&[Passed, Incomplete], false, 3),
-            (&[], false, 3),
-            (&[Failed, NotTested, Passed], true, 1),
+    fn check_14_check_passes_only_if_a_fault_was_played_and_all_runs_passed() {
+        let cases: [(&[CheckVerdict], _); 5] = [
+            (&[Passed, Passed], Passed),
+            (&[Passed], Undecided),
+            (&[Undecided, Passed], Undecided),
+            (&[Failed], Failed),
+            (&[Passed, Failed, Undecided], Failed),
         ];
-        for (verdicts, is_named, code) in cases {
-            assert_eq!(exit_code(verdicts, is_named), code, "{verdicts:?}, named: {is_named}");
+        for (verdicts, expected) in cases {
+            let run = |&verdict| RunOutcome {
+                judgement: Judgement { verdict, ..Default::default() },
+                ..Default::default()
+            };
+            let outcome = CheckOutcome { runs: verdicts.iter().map(run).collect(), ..Default::default() };
+            assert_eq!(outcome.verdict(), expected, "{verdicts:?}");
         }
+    }
+
+    #[test]
+    fn check_16_repeat_command_replaces_only_options_of_the_check() {
+        let words = "milena|check|--seed=1|--scenario|outage|--observe|echo 'a'|--|run|--seed|2";
+        let words: Vec<_> = words.split('|').map(str::to_owned).collect();
+        assert_eq!(
+            repeat_command(&words, Some("deploy"), 7),
+            r"milena check --observe 'echo '\''a'\''' --scenario deploy --seed 7 -- run --seed 2"
+        );
     }
 }

@@ -1,54 +1,117 @@
-//! [`CheckedProcess`]: the user's program, with its process group and its output.
+//! [`ChildProcess`]: a command of the user, with its process group and its output.
 
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, PipeReader, Read as _, Write as _};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use milena_broker::scenario::Program;
+use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::os::{ProcessGroupGuard, kill_process_group, start_process_group, terminate_process_group};
+use super::rules::result::to_text;
+use crate::os::{
+    ProcessGroupGuard, kill_process_group, shell_command, start_process_group, terminate_process_group,
+};
 
 const TAIL_BYTES: usize = 4_096;
 const TAIL_LINES: usize = 20;
+/// The limit for what `--observe` and `--drive` print.
+const MAX_CAPTURED_BYTES: usize = 256 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A command that can be started several times. Dropping it kills its process group.
-#[derive(Debug)]
-pub(super) struct CheckedProcess {
-    command: Vec<String>,
-    variables: Vec<(String, String)>,
-    output: Arc<Mutex<ProgramOutput>>,
-    state: Mutex<ProcessState>,
-    /// Set by the watch on the input.
-    pub(super) has_no_more_work: AtomicBool,
+/// Waits until `condition` is true, and returns false if that takes longer than `limit`.
+pub(super) async fn wait_until(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    let started_at = Instant::now();
+    while !condition() {
+        if started_at.elapsed() >= limit {
+            return false;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    true
 }
 
+/// The values that all commands of a run get: each has a placeholder for arguments, and a variable.
 #[derive(Debug)]
-enum ProcessState {
-    /// Before its start, and after a scenario has killed it.
-    Absent,
-    Running(ProcessGroup),
-    Ended(ExitStatus),
-    Unstartable(String),
+pub(super) struct Environment(pub(super) Vec<(&'static str, String, String)>);
+
+impl Environment {
+    pub(super) fn program(&self, words: &[String]) -> Command {
+        let mut words = words.iter().map(|word| self.fill(word));
+        let mut command = Command::new(words.next().unwrap_or_default());
+        command.args(words);
+        self.with_variables(command)
+    }
+
+    pub(super) fn shell(&self, script: &str) -> Command {
+        self.with_variables(shell_command(&self.fill(script)))
+    }
+
+    /// Runs a script to its end, and returns the lines that it has printed.
+    pub(super) async fn run_script(&self, script: &str, timeout: Duration) -> anyhow::Result<Vec<String>> {
+        let (output, errors) = (Output::captured(), Output::tail_only(None));
+        let mut child = ChildProcess::spawn(self.shell(script), &output, &errors)?;
+        wait_until(timeout, || child.has_ended()).await;
+        let status = child.exit_status().with_context(|| format!("it did not end within {timeout:?}"))?;
+        ensure!(status.success(), "{status}: {}", errors.tail());
+        output.append(b"\n");
+        output.take_lines()
+    }
+
+    fn fill(&self, text: &str) -> String {
+        self.0.iter().fold(text.to_owned(), |text, (placeholder, _, value)| text.replace(placeholder, value))
+    }
+
+    fn with_variables(&self, mut command: Command) -> Command {
+        command.envs(self.0.iter().map(|(_, name, value)| (name, value)));
+        command
+    }
 }
 
+/// Dropping it kills its process group.
 #[derive(Debug)]
-struct ProcessGroup {
+pub(super) struct ChildProcess {
     child: Child,
-    /// Ends when all processes have closed the output.
-    reader: JoinHandle<()>,
-    started_at: Instant,
+    /// They end when all processes have closed the output.
+    readers: [JoinHandle<()>; 2],
     _guard: ProcessGroupGuard,
 }
 
-impl Drop for ProcessGroup {
+impl ChildProcess {
+    pub(super) fn spawn(mut command: Command, stdout: &Output, stderr: &Output) -> io::Result<Self> {
+        let ((out_pipe, out), (error_pipe, error)) = (io::pipe()?, io::pipe()?);
+        let readers = [stdout.collect(out_pipe)?, stderr.collect(error_pipe)?];
+        start_process_group(command.stdin(Stdio::null()).stdout(out).stderr(error));
+        let child = command.spawn()?;
+        Ok(Self { _guard: ProcessGroupGuard::new(&child), child, readers })
+    }
+
+    /// Whether all its processes have ended. A wrapper such as `sh -c` can end before its children do.
+    pub(super) fn has_ended(&mut self) -> bool {
+        self.readers.iter().all(JoinHandle::is_finished) && matches!(self.child.try_wait(), Ok(Some(_)))
+    }
+
+    /// The exit status, once the first process has failed or all have ended.
+    pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
+        let status = self.child.try_wait().ok()??;
+        (!status.success() || self.has_ended()).then_some(status)
+    }
+
+    /// Sends SIGTERM, and kills the processes after `grace`. Returns false if that was needed.
+    ///
+    /// In `service 2>&1 | tee log`, the output closes while the service is still shutting down. So it also waits while `is_alive`.
+    pub(super) async fn terminate(mut self, grace: Duration, is_alive: impl Fn() -> bool) -> bool {
+        terminate_process_group(&mut self.child);
+        wait_until(grace, || self.has_ended() && !is_alive()).await;
+        self.has_ended()
+    }
+}
+
+impl Drop for ChildProcess {
     fn drop(&mut self) {
         kill_process_group(&mut self.child);
         // An error means that the child was already collected.
@@ -56,132 +119,61 @@ impl Drop for ProcessGroup {
     }
 }
 
-#[derive(Debug)]
-struct ProgramOutput {
-    tail: VecDeque<u8>,
-    log: Option<File>,
+/// The end of what processes have printed.
+#[derive(Debug, Clone)]
+pub(super) struct Output {
+    max_bytes: usize,
+    /// With the file of `--logs`.
+    state: Arc<Mutex<(VecDeque<u8>, Option<File>)>>,
 }
 
-impl CheckedProcess {
-    pub(super) fn new(command: Vec<String>, variables: Vec<(String, String)>, log: Option<File>) -> Self {
-        let output = Arc::new(Mutex::new(ProgramOutput { tail: VecDeque::new(), log }));
-        Self {
-            command,
-            variables,
-            output,
-            state: Mutex::new(ProcessState::Absent),
-            has_no_more_work: AtomicBool::new(false),
-        }
+impl Output {
+    pub(super) fn tail_only(log: Option<File>) -> Self {
+        Self { max_bytes: TAIL_BYTES, state: Arc::new(Mutex::new((VecDeque::new(), log))) }
     }
 
-    fn spawn(&self) -> io::Result<ProcessGroup> {
-        let (program, arguments) = self.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-        let (pipe, writer) = io::pipe()?;
-        let output = Arc::clone(&self.output);
-        let reader = thread::Builder::new()
-            .name("milena-check-output".to_owned())
-            .spawn(move || collect(pipe, &output))?;
-        let mut command = Command::new(program);
-        command.args(arguments).envs(self.variables.iter().cloned());
-        command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-        start_process_group(&mut command);
-        let child = command.spawn()?;
-        Ok(ProcessGroup { _guard: ProcessGroupGuard::new(&child), child, reader, started_at: Instant::now() })
+    pub(super) fn captured() -> Self {
+        Self { max_bytes: MAX_CAPTURED_BYTES, state: Arc::default() }
     }
 
-    /// The exit status, once the program has ended. A wrapper such as `sh -c` can end first, so all its processes must have closed the output.
-    pub(super) fn exit_status(&self) -> Option<ExitStatus> {
-        let state = &mut *self.state.lock();
-        if let ProcessState::Running(group) = state
-            && group.reader.is_finished()
-            && let Ok(Some(status)) = group.child.try_wait()
-        {
-            *state = ProcessState::Ended(status);
-        }
-        if let ProcessState::Ended(status) = state { Some(*status) } else { None }
-    }
-
-    /// The exit status of the first process, if that has failed. Its children may still run.
-    pub(super) fn failure(&self) -> Option<ExitStatus> {
-        let status = match &mut *self.state.lock() {
-            ProcessState::Running(group) => group.child.try_wait().ok().flatten(),
-            ProcessState::Ended(status) => Some(*status),
-            ProcessState::Absent | ProcessState::Unstartable(_) => None,
-        };
-        status.filter(|status| !status.success())
-    }
-
-    pub(super) fn start_error(&self) -> Option<String> {
-        if let ProcessState::Unstartable(error) = &*self.state.lock() { Some(error.clone()) } else { None }
-    }
-
-    /// The time since its start; `None` if it is not running.
-    pub(super) fn running_time(&self) -> Option<Duration> {
-        if let ProcessState::Running(group) = &*self.state.lock() {
-            Some(group.started_at.elapsed())
-        } else {
-            None
-        }
-    }
-
-    pub(super) fn has_ended(&self) -> bool {
-        self.exit_status().is_some() || self.failure().is_some() || self.start_error().is_some()
-    }
-
-    /// Sends SIGTERM, and kills the program after `grace`. Returns false if that was needed.
-    pub(super) async fn terminate(&self, grace: Duration) -> bool {
-        if let ProcessState::Running(group) = &mut *self.state.lock() {
-            terminate_process_group(&mut group.child);
-        }
-        let started_at = Instant::now();
-        while self.exit_status().is_none() && self.running_time().is_some() {
-            if started_at.elapsed() >= grace {
-                self.kill();
-                return false;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        true
-    }
-
-    pub(super) fn output_tail(&self) -> String {
-        let text = String::from_utf8_lossy(self.output.lock().tail.make_contiguous()).into_owned();
+    pub(super) fn tail(&self) -> String {
+        let text = String::from_utf8_lossy(self.state.lock().0.make_contiguous()).into_owned();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
     }
-}
 
-impl Program for CheckedProcess {
-    fn start(&self) {
-        *self.state.lock() = match self.spawn() {
-            Ok(group) => ProcessState::Running(group),
-            Err(error) => ProcessState::Unstartable(error.to_string()),
-        };
+    /// Removes the complete lines, and returns those that are not empty.
+    pub(super) fn take_lines(&self) -> anyhow::Result<Vec<String>> {
+        let (kept, _) = &mut *self.state.lock();
+        ensure!(kept.len() < self.max_bytes, "it printed more than {} MiB", self.max_bytes >> 20);
+        let bytes = kept.make_contiguous();
+        let end = memchr::memrchr(b'\n', bytes).unwrap_or(0);
+        let lines = bytes[..end].split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+        let lines = lines.filter(|line| !line.is_empty()).map(to_text).collect();
+        kept.drain(..end);
+        Ok(lines)
     }
 
-    fn kill(&self) {
-        *self.state.lock() = ProcessState::Absent;
-    }
-
-    fn is_done(&self) -> bool {
-        self.has_ended() || self.has_no_more_work.load(Ordering::Relaxed)
-    }
-}
-
-fn collect(mut pipe: PipeReader, output: &Mutex<ProgramOutput>) {
-    let mut buffer = [0; TAIL_BYTES];
-    loop {
-        let bytes = match pipe.read(&mut buffer) {
-            Ok(count @ 1..) => &buffer[..count],
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Ok(0) | Err(_) => return,
-        };
-        let ProgramOutput { tail, log } = &mut *output.lock();
-        tail.extend(bytes);
-        tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
+    pub(super) fn append(&self, bytes: &[u8]) {
+        let (kept, log) = &mut *self.state.lock();
+        kept.extend(bytes);
+        kept.drain(..kept.len().saturating_sub(self.max_bytes));
         if let Some(Err(error)) = log.as_mut().map(|file| file.write_all(bytes)) {
             crate::say(&format!("cannot write the program's output to --logs: {error}"));
             *log = None;
         }
+    }
+
+    fn collect(&self, mut pipe: PipeReader) -> io::Result<JoinHandle<()>> {
+        let (output, mut buffer) = (self.clone(), [0; TAIL_BYTES]);
+        thread::Builder::new().name("milena-check-output".to_owned()).spawn(move || {
+            loop {
+                match pipe.read(&mut buffer) {
+                    Ok(count @ 1..) => output.append(&buffer[..count]),
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                    Ok(0) | Err(_) => return,
+                }
+            }
+        })
     }
 }

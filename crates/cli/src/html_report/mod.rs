@@ -99,7 +99,7 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
     write!(f, r#"<section class="card" id="run-{index}"><header><h2>{name}</h2>{verdict}"#)?;
     writeln!(f, r#"<span class="muted">{description}</span></header>"#)?;
     if let Some(failure) = run.program_failure {
-        write_remark(f, "bad", "program", failure)?;
+        write_remark(f, "bad", "result", failure)?;
     }
     for finding in &run.report.findings {
         write_finding(f, finding)?;
@@ -155,7 +155,6 @@ fn finding_tag(finding: &Finding) -> (&'static str, &'static str) {
         FindingKind::Lost => (class, "lost"),
         FindingKind::Skipped => (class, "skipped"),
         FindingKind::Missing => (class, "missing"),
-        FindingKind::Unfinished => (class, "unfinished"),
         FindingKind::Twice => (class, "twice"),
         FindingKind::Stalled => (class, "stalled"),
         FindingKind::LeftOpen => (class, "left open"),

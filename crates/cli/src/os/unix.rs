@@ -70,6 +70,13 @@ pub(crate) async fn stdout_closed() {
     pending::<()>().await;
 }
 
+/// Returns a command that runs a script in the system's shell.
+pub(crate) fn shell_command(script: &str) -> Command {
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", script]);
+    command
+}
+
 /// Gives a program a process group of its own. Ctrl-C then reaches only this process.
 pub(crate) fn start_process_group(command: &mut Command) {
     command.process_group(0);

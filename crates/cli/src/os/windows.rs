@@ -41,6 +41,13 @@ pub(crate) async fn stdout_closed() {
     pending().await
 }
 
+/// Returns a command that runs a script in the system's shell. That shell does not understand the usual quoting of arguments.
+pub(crate) fn shell_command(script: &str) -> Command {
+    let mut command = Command::new("cmd");
+    command.raw_arg(format!("/S /C \"{script}\""));
+    command
+}
+
 /// Gives a program a process group of its own. Ctrl-C then reaches only this process.
 pub(crate) fn start_process_group(command: &mut Command) {
     const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;

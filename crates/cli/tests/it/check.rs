@@ -22,41 +22,41 @@ fn check(sandbox: &Sandbox, options: &str, script: &str) -> (Finished, String) {
     (finished, text)
 }
 
-#[test]
-fn check_16_producer_with_acks_1_is_found_out() {
-    let sandbox = Sandbox::new();
-    let options =
-        "--topic t:1 --scenario unreplicated-leader-dies --seed 7 --json report.json --html report.html";
-    let script = "while echo x; do sleep 0.05; done | \"$0\" -b {bootstrap} produce -t t -X acks=1 -X enable.idempotence=false";
-    let (finished, text) = check(&sandbox, options, script);
-    assert_eq!(finished.status.code(), Some(1), "{text}{}", finished.stderr);
-    assert!(
-        text.starts_with("unreplicated-leader-dies   FAILED\n") && text.ends_with("--seed 7.\n"),
-        "{text}"
-    );
-    let json: Value =
-        serde_json::from_slice(&std::fs::read(sandbox.data().with_file_name("report.json")).unwrap())
-            .unwrap();
-    let finding = &json["runs"][0]["report"]["findings"][0];
-    assert_eq!((&finding["kind"], &finding["evidence"][0]["topic"]), (&"lost".into(), &"t".into()), "{text}");
-    let html = std::fs::read_to_string(sandbox.data().with_file_name("report.html")).unwrap();
-    assert!(
-        html.contains(finding["summary"].as_str().unwrap()) && html.contains(r#"class="fault""#),
-        "{html}"
-    );
+/// An at-least-once service that appends the values of `t` to the file `rows`.
+const APPEND_ROWS: &str =
+    "exec \"$0\" -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100 >> rows";
+
+fn check_rows(sandbox: &Sandbox, options: &[&str]) -> (Option<i32>, String) {
+    sandbox.file("lines", (0..100).map(|number| format!("row-{number}\n")).collect::<String>());
+    let common =
+        words("check --topic t:1 --feed t=lines --rate 1000 --scenario crash-before-commit --seed 7");
+    let finished = sandbox.run(&[&common[..], options, &["--", "sh", "-c", APPEND_ROWS, MILENA]].concat());
+    (finished.status.code(), String::from_utf8_lossy(&finished.stdout).into_owned() + &finished.stderr)
 }
 
 #[test]
-fn check_16_member_gets_its_feed_and_passes_a_rebalance() {
+fn check_16_rows_that_a_crash_repeats_fail_the_check() {
     let sandbox = Sandbox::new();
-    sandbox.file("lines", "line\n".repeat(3_000));
-    let options = "--feed t=lines --rate 10 --scenario rebalance --logs logs -X group.consumer.min.heartbeat.interval.ms=200 \
-                   -X group.consumer.heartbeat.interval.ms=200";
-    let (finished, text) =
-        check(&sandbox, options, "exec \"$0\" -b \"$KAFKA_BOOTSTRAP_SERVERS\" consume -t t -g g");
-    assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
-    let log = std::fs::read_to_string(sandbox.data().with_file_name("logs/rebalance.log")).unwrap();
-    assert!(log.lines().filter(|line| *line == "line").count() >= 3_000, "{text}");
+    let options =
+        ["--reset", "rm -f rows", "--observe", "cat rows", "--json=report.json", "--html=report.html"];
+    let (code, text) = check_rows(&sandbox, &options);
+    assert_eq!(code, Some(1), "{text}");
+    let read = |name| std::fs::read_to_string(sandbox.data().with_file_name(name)).unwrap();
+    for expected in [
+        "100 records in; out: 100 observed lines.",
+        "Duplicate observed lines",
+        "--scenario crash-before-commit --seed 7 -- sh",
+    ] {
+        assert!(text.contains(expected) && read("report.html").contains(expected), "{expected}: {text}");
+    }
+    let json: Value = serde_json::from_str(&read("report.json")).unwrap();
+    assert!(json["runs"][1]["duplicates"].as_u64() > Some(0) && json["runs"][1]["missing"] == 0, "{text}");
+}
+
+#[test]
+fn check_16_forgotten_reset_is_undecided() {
+    let (code, text) = check_rows(&Sandbox::new(), &["--observe", "sort -u rows"]);
+    assert!(code == Some(3) && text.contains("Use --reset"), "{text}");
 }
 
 /// Reads the topic `t` as a member of the group `g`.
@@ -117,8 +117,8 @@ impl Program for StartSignal {
         self.0.notify_one();
     }
 
-    fn kill(&self) {
-        unreachable!("only client-crashes kills");
+    fn request_timeout(&self) -> Duration {
+        Duration::from_secs(90)
     }
 
     fn is_done(&self) -> bool {
@@ -181,20 +181,9 @@ async fn check_01_scenarios_play_their_faults_and_spare_a_sound_client() -> anyh
 }
 
 #[test]
-fn check_07_only_scenario_gets_a_start_for_comparison() {
-    let sandbox = Sandbox::new();
-    let script = "while echo x; do sleep 0.05; done | \"$0\" -b {bootstrap} produce -t t";
-    let script = format!("echo start >> starts; {script}");
-    let (finished, text) = check(&sandbox, "--topic t:1 --scenario dead-bootstrap-host", &script);
-    assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
-    assert!(!text.contains("is not known"), "{text}");
-    assert_eq!(std::fs::read_to_string(sandbox.data().with_file_name("starts")).unwrap(), "start\nstart\n");
-}
-
-#[test]
 fn check_16_program_creates_its_topic_beside_a_dead_host() {
     let script = "\"$0\" -b {bootstrap} topics create t -p 1 -r 3 || exit 9; \
-                  while echo x; do sleep 0.05; done | \"$0\" -b {bootstrap} produce -t t";
+                  seq 10 | \"$0\" -b {bootstrap} produce -t t";
     let (finished, text) = check(&Sandbox::new(), "--scenario dead-bootstrap-host", script);
     assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
 }
@@ -202,9 +191,9 @@ fn check_16_program_creates_its_topic_beside_a_dead_host() {
 #[test]
 fn check_17_program_that_does_not_work_never_passes() {
     let cases = [
-        ("-j 1", "echo no config; exit 4", 1, "The program failed (exit status: 4).", "| no config"),
-        ("-j 1", "true", 3, "The program never connected.", "not tested"),
-        ("-j 1 --timeout 100ms", "trap '' TERM; sleep 600", 3, "The program never connected.", "not tested"),
+        ("-j 1", "echo no config; exit 4", 3, "exited 3 times before it began to work", "| no config"),
+        ("-j 1", "true", 3, "the program never connected.", "undecided"),
+        ("-j 1 --timeout 100ms", "trap '' TERM; sleep 600", 3, "the program never connected.", "undecided"),
     ];
     for (options, script, code, first, second) in cases {
         let (finished, text) = check(&Sandbox::new(), options, script);
@@ -218,10 +207,11 @@ fn check_17_bad_command_line_says_what_is_wrong() {
     let cases = [
         ("check --scenario meteor -- true", 2, "dead-host"),
         ("check --feed t=missing -- true", 2, "cannot read missing"),
-        ("check --expect-keys a:b -- true", 2, "add --feed a=FILE"),
+        ("check --compare a=b -- true", 2, "TOPIC=latest"),
+        ("check -j 2 --observe true -- true", 2, "cannot share a database"),
         ("check --json no/report.json -- true", 2, "a directory that exists"),
         ("check -j 1 --topic t:1:4 -- true", 2, "cannot create topic t"),
-        ("check -j 1 -- ./missing", 1, "cannot start `./missing`"),
+        ("check -j 1 -- ./missing", 2, "cannot start `./missing`"),
     ];
     for (line, code, expected) in cases {
         let finished = Sandbox::new().run(&words(line));

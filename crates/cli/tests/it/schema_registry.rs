@@ -59,18 +59,19 @@ fn error_for_a_used_port_names_the_option() {
 #[test]
 fn schema_server_09_checked_program_gets_url_and_feed() {
     let sandbox = Sandbox::new();
-    sandbox.file("lines", "{ \"n\": 7 }\n".repeat(3_000));
+    sandbox.file("lines", "{ \"n\": 7 }\n".repeat(100));
     sandbox.file("n.avsc", r#"{"type": "record", "name": "N", "fields": [{"name": "n", "type": "int"}]}"#);
-    let options = "check --schema-registry --feed t=lines --feed-schema t=n.avsc --rate 10 --scenario rebalance --logs logs \
-                   -X group.consumer.min.heartbeat.interval.ms=200 -X group.consumer.heartbeat.interval.ms=200 -- sh -c";
+    let options = "check --schema-registry --feed t=lines --feed-schema t=n.avsc --rate 1000 --scenario rebalance \
+                   -X group.consumer.min.heartbeat.interval.ms=200 -X group.consumer.heartbeat.interval.ms=200";
     let script = "test \"$SCHEMA_REGISTRY_URL\" = {schema-registry} && \
-                  exec \"$0\" -b {bootstrap} consume -t t -g g";
-    let arguments = [&words(options)[..], &[script, env!("CARGO_BIN_EXE_milena")]].concat();
+                  exec \"$0\" -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100 >> rows";
+    let commands = ["--reset", "rm -f rows", "--observe", "sort -u rows", "--", "sh", "-c"];
+    let arguments = [&words(options)[..], &commands, &[script, env!("CARGO_BIN_EXE_milena")]].concat();
     sandbox.ok(&arguments);
-    let log = std::fs::read_to_string(sandbox.data().with_file_name("logs/rebalance.log")).unwrap();
+    let log = std::fs::read_to_string(sandbox.data().with_file_name("rows")).unwrap();
     // The prefix with the id 1, and the number 7 in Avro.
     let record = "\0\0\0\0\x01\x0e";
-    assert!(log.lines().filter(|line| *line == record).count() >= 3_000, "{log:.500}");
+    assert!(log.lines().filter(|line| *line == record).count() >= 100, "{log:.500}");
 
     sandbox.file("lines", "{ \"n\": 7 }\n\n{ \"n\": true }\n");
     let error = sandbox.run(&arguments).error(2);

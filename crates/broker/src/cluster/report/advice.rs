@@ -5,7 +5,7 @@ use crate::faults::journal::ClientName;
 use self::ClientLibrary::{Any, FranzGo, Java, KafkaJs, KafkaPython, Librdkafka, Milena};
 use self::Remedy::{
     AcksAll, CheckDeliveries, Close, CommitAfterWork, EndTransactions, Idempotence, OffsetReset, ReadTimeout,
-    ReconnectBackoff, SetupTimeout, Transactions, WriteTimeout,
+    ReconnectBackoff, Transactions, WriteTimeout,
 };
 
 /// A kind of change.
@@ -17,8 +17,6 @@ pub(super) enum Remedy {
     WriteTimeout,
     /// A consumer waits for a silent broker.
     ReadTimeout,
-    /// A client waits for a silent bootstrap address.
-    SetupTimeout,
     /// A client waits before it connects to a broker that is back.
     ReconnectBackoff,
     OffsetReset,
@@ -52,7 +50,7 @@ const KAFKAJS_TIMEOUT: &str =
 /// Hides the row for any library.
 const NO_ADVICE: &str = "";
 
-/// The first row that fits is the advice. `interop/check.py` reads the settings from these texts, and tries them with the libraries.
+/// The first row that fits is the advice.
 const ADVICE: &[(Remedy, ClientLibrary, &str)] = &[
     (AcksAll, KafkaPython, "Set acks='all'."),
     (AcksAll, FranzGo, "Use kgo.RequiredAcks(kgo.AllISRAcks())."),
@@ -72,8 +70,6 @@ const ADVICE: &[(Remedy, ClientLibrary, &str)] = &[
     (ReadTimeout, Java, JAVA_TIMEOUT),
     (ReadTimeout, FranzGo, FRANZ_GO_TIMEOUT),
     (ReadTimeout, KafkaJs, KAFKAJS_TIMEOUT),
-    (SetupTimeout, Java, "Try socket.connection.setup.timeout.ms=1000."),
-    (SetupTimeout, FranzGo, "Try kgo.DialTimeout(2 * time.Second)."),
     (
         ReconnectBackoff,
         FranzGo,

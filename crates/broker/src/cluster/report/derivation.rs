@@ -6,7 +6,7 @@ use super::facts::{Facts, count_of, seconds};
 use super::types::{
     ClientRate, ClientSummary, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline, Verdict,
 };
-use super::{left_open, reads, stalls, unfinished, writes};
+use super::{left_open, reads, stalls, writes};
 use crate::cluster::scenario::PlayedScenario;
 use crate::faults::journal::{ClientAction, ClientIndex};
 
@@ -22,7 +22,6 @@ pub(super) fn derive_report(facts: &Facts, mut gaps: Vec<String>) -> Report {
         let compared = reads::compare_keys(facts, (input, output), &findings, &mut gaps);
         findings.extend(compared);
     }
-    findings.extend(unfinished::unfinished(facts));
     findings.extend(stalls::stalled(facts));
     findings.extend(left_open::transactions(facts));
     findings.extend(left_open::members(facts));

@@ -22,12 +22,8 @@ const MAX_NAMED_PLACES: usize = 3;
 pub(super) struct Expectations {
     /// Pairs of an input and an output topic.
     pub(super) keys: Vec<(String, String)>,
-    /// The topics with which the clients have finished.
-    pub(super) handled: Vec<String>,
     pub(super) is_exactly_once: bool,
     pub(super) max_stall: Option<Duration>,
-    pub(super) startup_time: Option<Duration>,
-    pub(super) time_to_first_write: Option<Duration>,
 }
 
 /// The input of the report. It has no clock and no access to the cluster.
@@ -130,10 +126,7 @@ pub(super) fn seconds(time: Millis) -> String {
 
 impl Finding {
     pub(super) fn new(kind: FindingKind, client: Option<ClientName>, count: u64, summary: String) -> Self {
-        let fails = matches!(
-            kind,
-            FindingKind::Lost | FindingKind::Skipped | FindingKind::Missing | FindingKind::Unfinished
-        );
+        let fails = matches!(kind, FindingKind::Lost | FindingKind::Skipped | FindingKind::Missing);
         Self {
             kind,
             fails,

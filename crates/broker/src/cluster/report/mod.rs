@@ -13,7 +13,6 @@ mod stalls;
 #[cfg(test)]
 mod tests;
 mod types;
-mod unfinished;
 mod writes;
 
 use std::collections::BTreeSet;
@@ -63,13 +62,6 @@ impl ReportRequest<'_> {
         self
     }
 
-    /// Expects that the clients have finished their work on a topic. The report fails if their commits have stopped far before its end, or
-    /// if their writes have stopped at a fault. [`expect_keys`](Self::expect_keys) is more exact, if it fits the program.
-    pub fn expect_handled(mut self, topic: &str) -> Self {
-        self.expected.handled.push(topic.to_owned());
-        self
-    }
-
     /// Makes records that were written twice fail the report.
     pub fn exactly_once(mut self) -> Self {
         self.expected.is_exactly_once = true;
@@ -79,18 +71,6 @@ impl ReportRequest<'_> {
     /// Makes a longer stall fail the report.
     pub fn max_stall(mut self, limit: Duration) -> Self {
         self.expected.max_stall = Some(limit);
-        self
-    }
-
-    /// Sets the time that a [`Program`](crate::Program) needs from its start to its first fetch or write, if all brokers are there.
-    pub fn startup_time(mut self, time: Duration) -> Self {
-        self.expected.startup_time = Some(time);
-        self
-    }
-
-    /// Sets the [`time_to_first_write`](crate::ClientTraffic::time_to_first_write) of a program, if all brokers are there.
-    pub fn time_to_first_write(mut self, time: Duration) -> Self {
-        self.expected.time_to_first_write = Some(time);
         self
     }
 

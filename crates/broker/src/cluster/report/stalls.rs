@@ -12,7 +12,6 @@ use milena_protocol::ErrorCode;
 use super::advice::Remedy;
 use super::facts::{Facts, count_of, seconds};
 use super::types::{Evidence, Finding, FindingKind};
-use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
     ClientAction, ClientIndex, ClientRole, FaultScope, JournalEvent, JournalPartition, Millis, SeenFault,
     SeenFetch, to_millis,
@@ -22,8 +21,8 @@ use crate::faults::journal::{
 const MIN_STALL: Millis = 2_000;
 /// The number of successes without a fault that show a client's usual pauses.
 const MIN_SAMPLES: u32 = 3;
-/// The time that a program may need for its start, if the caller does not know it.
-const USUAL_STARTUP: Millis = 3_000;
+/// A client that gives up on a silent broker sooner has a short timeout already, and needs no advice.
+const LONG_TIMEOUT: Millis = 9_000;
 /// A reader may need this many times its average time for a record. The average includes the records that never had to wait.
 const PACE_MARGIN: u64 = 3;
 
@@ -119,8 +118,6 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
         .iter()
         .filter(|((_, measure), stalls)| *measure != Measure::Silence || longest(stalls) > certain * 2);
     let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
-    findings.extend(facts.scenarios.iter().filter_map(|played| late_start(facts, played, floor)));
-    findings.extend(facts.scenarios.iter().filter_map(|played| late_first_write(facts, played, floor)));
     for finding in &mut findings {
         finding.fails = limit.is_some_and(|limit| finding.count > limit);
     }
@@ -261,11 +258,7 @@ fn servable_at(facts: &Facts, pause: &Pause) -> Millis {
     });
     let times =
         elections.map(|seen| seen.at).filter(|at| *at <= pause.at).chain(refusals.map(|event| event.at));
-    let end_of = |fault: &SeenFault| {
-        // A crash ends when the program connects. It then needs the rest of its usual start.
-        let startup = facts.expected.startup_time.filter(|_| fault.scope == FaultScope::Crash);
-        fault.to.map_or(pause.at, |to| to.saturating_add(startup.map_or(0, to_millis))).min(pause.at)
-    };
+    let end_of = |fault: &SeenFault| fault.to.map_or(pause.at, |to| to.min(pause.at));
     times.chain(faults.map(end_of)).max().unwrap_or(0)
 }
 
@@ -336,9 +329,10 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
         };
         let remedy =
             if pause.measure == Measure::Backlog { Remedy::ReadTimeout } else { Remedy::WriteTimeout };
-        finding = finding
-            .probably(format!("It probably waited for the silent broker {broker}{end}."))
-            .with_advice(remedy);
+        finding = finding.probably(format!("It probably waited for the silent broker {broker}{end}."));
+        if stall.length() >= LONG_TIMEOUT {
+            finding = finding.with_advice(remedy);
+        }
     } else if facts
         .journal
         .faults
@@ -352,54 +346,4 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
         finding = finding.probably("It probably had records to write: before the fault it wrote steadily.");
     }
     Some(finding)
-}
-
-/// Measures the first write of a program whose first bootstrap address is silent, if its consumer was quicker.
-fn late_first_write(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Option<Finding> {
-    let started_at = played.program_started_ms.filter(|_| played.scenario == Scenario::DeadBootstrapHost)?;
-    let (read, _) = facts.fetches().find(|(event, fetch)| event.at >= started_at && fetch.to > fetch.from)?;
-    let (written, append) =
-        facts.appends().find(|(event, _)| event.at >= started_at && event.client.is_some())?;
-    let created_at = Some(facts.time_of(append.created_at_unix_ms)).filter(|at| *at >= started_at);
-    // Java sets the timestamp only after it has waited for metadata. Then only a run without faults shows when the record was due.
-    let due_at = facts
-        .expected
-        .time_to_first_write
-        .map(|usual| read.at.saturating_add(to_millis(usual).saturating_mul(2)));
-    let wanted_at = created_at.into_iter().chain(due_at).min()?.max(read.at);
-    let stall = written.at.checked_sub(wanted_at).filter(|stall| *stall >= floor.max(USUAL_STARTUP))?;
-    let (name, place) = (facts.name(written.client?), facts.place(append.partition, None, Some(written.at)));
-    let summary = format!("{name} needed {} for its first write, to {place}.", seconds(stall));
-    let finding = Finding::new(FindingKind::Stalled, Some(name), stall, summary);
-    let finding = finding.at(vec![Evidence { from_ms: Some(written.at - stall), ..place }]);
-    Some(
-        finding
-            .probably("It probably waited for the silent bootstrap address.")
-            .with_advice(Remedy::SetupTimeout),
-    )
-}
-
-/// Measures the start of a program whose first bootstrap address is silent.
-fn late_start(facts: &Facts, played: &PlayedScenario, floor: Millis) -> Option<Finding> {
-    let started_at = played.program_started_ms.filter(|_| played.scenario == Scenario::DeadBootstrapHost)?;
-    let is_work = |event: &&JournalEvent| {
-        matches!(event.action, ClientAction::Append(_) | ClientAction::Fetch(_)) && event.at >= started_at
-    };
-    let (client, at) =
-        facts.journal.events.iter().filter(is_work).find_map(|event| Some((event.client?, event.at)))?;
-    let startup = facts.expected.startup_time.map(to_millis);
-    let (time, usual) = (at - started_at, startup.unwrap_or(USUAL_STARTUP));
-    let stall = time.checked_sub(usual).filter(|stall| *stall >= floor.max(usual))?;
-    let name = facts.name(client);
-    let compared = match startup {
-        Some(startup) => format!("with all hosts there it needed {}", seconds(startup)),
-        None => "its usual time for that is not known".to_owned(),
-    };
-    let summary = format!("{name} began to work {} after its start; {compared}.", seconds(time));
-    let finding = Finding::new(FindingKind::Stalled, Some(name), stall, summary);
-    Some(
-        finding
-            .probably("It probably waited for the silent bootstrap address.")
-            .with_advice(Remedy::SetupTimeout),
-    )
 }

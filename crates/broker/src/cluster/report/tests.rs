@@ -9,7 +9,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::derivation::derive_report;
 use super::facts::Facts;
 use super::logs::{BatchSummary, LogSummary, RecordDigest, TransactionSummary};
-use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Stalled, Twice, Unfinished};
+use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Stalled, Twice};
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
@@ -468,103 +468,6 @@ fn check_07_work_of_a_slow_reader_is_no_stall() {
             |h| read_other(read_backlog(h).fetch(55..56).wait(5_000), 1),
             &[(Stalled, 5_029)],
         ),
-    ]);
-}
-
-#[test]
-fn check_07_start_is_compared_with_the_usual_one() {
-    fn start(history: &mut History) -> &mut History {
-        let scenario = Scenario::DeadBootstrapHost;
-        history.0.scenarios.push(PlayedScenario { scenario, program_started_ms: Some(0), ..played(None) });
-        history.0.expected.startup_time = Some(Duration::from_secs(4));
-        history.fault(FaultScope::Brokers(vec![3]), None).feed("a")
-    }
-    fn usual(history: &mut History, seconds: u64) -> &mut History {
-        history.0.expected.time_to_first_write = Some(Duration::from_secs(seconds));
-        start(history)
-    }
-    fn restart(history: &mut History) -> &mut History {
-        history.0.expected.startup_time = Some(Duration::from_secs(4));
-        history.work(0).crash()
-    }
-    check(&[
-        ("as usual", |h| start(h).wait(5_000).fetch(0..1), &[]),
-        ("late", |h| start(h).wait(13_980).fetch(0..1), &[(Stalled, 10_000)]),
-        (
-            "late producer",
-            |h| start(h).fetch(0..1).wait(9_990).append(OUT, "a", |append| append.created_at_unix_ms = 20),
-            &[(Stalled, 10_000)],
-        ),
-        ("late result", |h| start(h).fetch(0..1).wait(9_990).write("a", -1, true), &[]),
-        (
-            "later than usual",
-            |h| usual(h, 1).fetch(0..1).wait(9_990).write("a", -1, true),
-            &[(Stalled, 8_000)],
-        ),
-        ("always late", |h| usual(h, 9).fetch(0..1).wait(9_990).write("a", -1, true), &[]),
-        ("start after a crash", |h| restart(h).wait(4_000).write("f", -1, true), &[]),
-        ("stall after a crash", |h| restart(h).wait(8_891).write("f", -1, true), &[(Stalled, 5_000)]),
-    ]);
-}
-
-#[test]
-fn check_19_fetched_input_is_not_handled_input() {
-    /// Five records pass, and then all brokers are away.
-    fn outage(history: &mut History, start: fn(&mut History) -> &mut History) -> &mut History {
-        history.0.expected.handled.push("orders".to_owned());
-        start(history).fault(FaultScope::AllBrokers, Some(100)).wait(200)
-    }
-    fn rest(history: &mut History, start: fn(&mut History) -> &mut History) -> &mut History {
-        outage(history, start).feed(&"a".repeat(95)).fetch(5..100)
-    }
-    fn sink(history: &mut History) -> &mut History {
-        history.feed("abcde").fetch(0..5).commit(5)
-    }
-    /// Writes records with a timestamp in the outage.
-    fn write_old(history: &mut History, count: usize) -> &mut History {
-        history.append(OUT, &"a".repeat(count), |append| append.created_at_unix_ms = 200)
-    }
-    fn writer(history: &mut History) -> &mut History {
-        history.work(0)
-    }
-    check(&[
-        ("commits stop", |h| rest(h, sink), &[(Unfinished, 95)]),
-        ("the same commit again", |h| rest(h, sink).commit(5), &[(Unfinished, 95)]),
-        ("commits stop in the backlog", |h| rest(h, sink).commit(60), &[(Unfinished, 40)]),
-        ("all committed", |h| rest(h, sink).commit(100), &[]),
-        ("a rest below its step", |h| rest(h, sink).commit(96), &[]),
-        ("commits each 60 records", |h| rest(h, |h| h.feed("abcde").fetch(0..5)).commit(60), &[]),
-        ("never commits", |h| rest(h, |h| h.feed("abcde").fetch(0..5)), &[]),
-        ("aborted rest", |h| outage(h, sink).begin(IN, &"a".repeat(95)).marker(IN, false), &[]),
-        ("not expected", |h| sink(h).feed(&"a".repeat(95)).fetch(5..100), &[]),
-        ("writes stop", |h| rest(h, writer).commit(100), &[(Unfinished, 95)]),
-        ("writes go on", |h| rest(h, writer).write("a", -1, true), &[]),
-        ("late delivery", |h| write_old(rest(h, writer), 1), &[(Unfinished, 95)]),
-        ("timestamps of the input", |h| write_old(rest(h, writer), 95), &[]),
-        ("little input left", |h| outage(h, writer).feed("f").fetch(5..6), &[]),
-        ("the same input again", |h| outage(h, writer).fetch(0..5).fetch(0..5), &[]),
-        ("one write", |h| rest(h, |h| sink(h).write("a", -1, true)).commit(100), &[]),
-        ("writes ended earlier", |h| rest(h, |h| writer(h).feed("fgh").fetch(5..8)), &[]),
-    ]);
-}
-
-#[test]
-fn check_19_one_partition_can_hang_alone() {
-    const OTHER: JournalPartition = JournalPartition { number: 1, ..IN };
-    /// The first partition has a rest of 15 records. The other one is committed in a step of 50, after this pause.
-    fn rest(history: &mut History, pause: u64) -> &mut History {
-        history.0.expected.handled.push("orders".to_owned());
-        history.0.logs.insert(OTHER, LogSummary { topic: "orders".to_owned(), ..LogSummary::default() });
-        history.feed("abcde").fetch(0..5).commit(5).feed(&"a".repeat(15)).fetch(5..20).wait(pause);
-        let fetch = SeenFetch { partition: OTHER, from: 0, to: 50, reads_committed: true };
-        let commit = SeenCommit { group: "g".into(), partition: OTHER, offset: 50, is_by_member: true };
-        history.append(OTHER, &"a".repeat(50), |_| {}).event(Some(BILLING), ClientAction::Fetch(fetch));
-        history.event(Some(BILLING), ClientAction::Commit(commit))
-    }
-    check(&[
-        ("later records are committed", |h| rest(h, 5_000), &[(Unfinished, 15)]),
-        ("sent at the same time", |h| rest(h, 0), &[]),
-        ("a rest below its step", |h| rest(h, 5_000).commit(16), &[]),
     ]);
 }
 

@@ -80,8 +80,6 @@ pub enum FindingKind {
     Skipped,
     /// Keys of an input never reached the output.
     Missing,
-    /// A client has stopped committing or writing for good, with input left.
-    Unfinished,
     /// Records were written again after a lost response, or keys are more often in the output than in the input.
     Twice,
     /// A client did not work although the cluster could serve it.

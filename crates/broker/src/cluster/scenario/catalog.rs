@@ -28,10 +28,8 @@ pub enum Scenario {
     CoordinatorDies,
     /// Another member, with the group's protocol and subscription, joins, holds partitions without reading for 2 s, and leaves.
     Rebalance,
-    /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) for good. A [`Program`] is
-    /// killed and started again instead. The cluster expires the dead member at once.
-    ///
-    /// [`Program`]: crate::Program
+    /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) for good. The cluster
+    /// expires the dead member at once.
     ClientCrashes,
     /// All brokers are away for 10 s. If the client writes, that begins during a write.
     Outage,
@@ -134,16 +132,4 @@ pub struct PlayedScenario {
     pub not_tested: Option<String>,
     /// A client that did not work again, with the milliseconds that the scenario waited for it.
     pub stuck: Option<(ClientName, u64)>,
-}
-
-/// A program that a scenario starts and kills, like the command of `milena check`. All clients of the cluster belong to it.
-pub trait Program: Sync {
-    /// Starts it. A scenario calls this at its beginning, and after [`kill`](Self::kill).
-    fn start(&self);
-
-    /// Ends it without a warning, like kill −9.
-    fn kill(&self);
-
-    /// Whether it has ended by itself, or has no more work. The scenario then no longer waits for it.
-    fn is_done(&self) -> bool;
 }

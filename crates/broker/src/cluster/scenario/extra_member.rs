@@ -39,8 +39,10 @@ fn refused(code: ErrorCode) -> String {
 /// It keeps the version: the cooperative leader of librdkafka crashes on version 0, which has no list of owned partitions.
 fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
     let version = i16::from_be_bytes(*metadata.first_chunk::<2>()?);
-    let ConsumerProtocolSubscription { topics, user_data, .. } =
-        decode_embedded::<ConsumerProtocolSubscription>(metadata)?;
+    let Some(ConsumerProtocolSubscription { topics, user_data, .. }) = decode_embedded(metadata) else {
+        // Faust and kafka-go label the fields of version 0 with a later version. Their leaders can read what their members write.
+        return Some(metadata.clone());
+    };
     // The data of a sticky assignor lists the partitions of the other member.
     let user_data = user_data.filter(|_| !protocol.contains("sticky")).or(Some(Bytes::new()));
     let subscription = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
@@ -243,6 +245,12 @@ impl ExtraMember<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn check_16_subscription_with_a_wrong_version_is_copied_unchanged() {
+        let of_kafka_go = Bytes::from_static(b"\0\x01\0\0\0\x01\0\x01t\xff\xff\xff\xff");
+        assert_eq!(copy_subscription("range", &of_kafka_go), Some(of_kafka_go));
+    }
 
     #[test]
     fn check_16_other_member_keeps_the_subscription_version() {

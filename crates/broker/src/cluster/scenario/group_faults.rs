@@ -6,9 +6,9 @@ use milena_protocol::ApiKey;
 use tokio::time::{Instant, sleep};
 
 use super::extra_member::ExtraMember;
-use super::runner::{EarlyEnd, NEED_TIMEOUT, ScenarioRunner, not_tested};
+use super::runner::{EarlyEnd, ScenarioRunner, not_tested};
 use crate::faults::journal::{ClientRole, Coordinated, FaultScope, JournalStatus, LastCommit, Millis, Work};
-use crate::faults::{FaultGuard, Intercept, InterceptAction};
+use crate::faults::{Intercept, InterceptAction};
 
 const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REBALANCE_HOLD: Duration = Duration::from_secs(2);
@@ -16,8 +16,8 @@ const REBALANCE_HOLD: Duration = Duration::from_secs(2);
 const USUAL_COMMIT_INTERVAL_MS: Millis = 5_000;
 /// A commit in this time after the first held write may be from before it.
 const COMMIT_MARGIN_MS: Millis = 300;
-/// The brokers read the last requests of a killed program in this time.
-const LAST_REQUESTS: Duration = Duration::from_millis(300);
+/// The end of a transaction follows its offsets within this time.
+const END_TXN_DELAY: Duration = Duration::from_millis(300);
 
 /// How long writes are held for a commit that passes them. The time until a client's first commit shows its interval.
 fn crash_hold(time_to_first_commit: Millis) -> Duration {
@@ -42,7 +42,7 @@ impl ScenarioRunner<'_> {
         commits.retain(is_new);
         // The offsets of a transaction arrive just before its end.
         if !commits.is_empty() {
-            sleep(LAST_REQUESTS).await;
+            sleep(END_TXN_DELAY).await;
             commits = self.status().commits;
             commits.retain(is_new);
         }
@@ -64,7 +64,7 @@ impl ScenarioRunner<'_> {
 
     /// Returns a group with members that have partitions. Prefers one that reads the scenario's topic.
     async fn choose_group(&mut self) -> Result<String, EarlyEnd> {
-        let (mut groups, until) = (Vec::new(), Instant::now() + NEED_TIMEOUT.min(self.timeout));
+        let (mut groups, until) = (Vec::new(), Instant::now() + self.request_timeout());
         loop {
             let mut has_members = false;
             for id in self.cluster.groups().await? {
@@ -113,13 +113,9 @@ impl ScenarioRunner<'_> {
         let client_id = client.name.id;
         // A transaction must have records in the log to block readers. So its end is held, and not its writes.
         let is_transaction = matches!(commit.of, Coordinated::Transaction(_));
-        let mut intercept = Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce });
-        if self.program.is_none() {
-            intercept = intercept.client_id(&client_id);
-        }
-        let is_held = |work: &Work| {
-            work.role == ClientRole::Writer && (self.program.is_some() || work.client == commit.client)
-        };
+        let intercept = Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce })
+            .client_id(&client_id);
+        let is_held = |work: &Work| work.role == ClientRole::Writer && work.client == commit.client;
         let has_writes = is_transaction || self.cluster.journal.status().work.iter().any(is_held);
         let held = self.cluster.intercept(intercept, InterceptAction::lose_request())?;
         if has_writes && !self.wait_for_need(|_| held.hits() > Some(0)).await {
@@ -130,30 +126,9 @@ impl ScenarioRunner<'_> {
             status.commits.iter().any(|last| last.at > after && can_pass_held_writes(&last.of, &commit.of))
         };
         self.until(self.hold.unwrap_or(hold), has_committed).await;
-        if self.program.is_some() {
-            return self.restart_program(held).await;
-        }
         self.cluster.cut_client(&client_id)?.keep();
         drop(held);
         self.cluster.expire_client(&client_id).await?;
-        Ok(())
-    }
-
-    async fn restart_program(&self, held: FaultGuard) -> Result<(), EarlyEnd> {
-        let Some(program) = self.program else { return Ok(()) };
-        let crash =
-            self.cluster.guard("the program is killed".to_owned(), FaultScope::Crash, Vec::new(), None);
-        program.kill();
-        sleep(LAST_REQUESTS).await;
-        drop(held);
-        self.cluster.expire_members(None).await?;
-        let since = self.now();
-        program.start();
-        self.until(self.timeout, |status| status.clients.iter().any(|client| client.connected_at >= since))
-            .await;
-        drop(crash);
-        // The program may have nothing to do: its input is committed, or it reads from the end. The caller judges what is left.
-        self.until(self.timeout, |status| status.work.iter().any(|work| work.last_at > since)).await;
         Ok(())
     }
 }

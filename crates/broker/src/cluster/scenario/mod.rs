@@ -8,6 +8,7 @@ mod catalog;
 mod extra_member;
 mod group_faults;
 mod runner;
+mod supervision;
 
 use std::fmt;
 use std::future::IntoFuture;
@@ -19,10 +20,12 @@ use rand::rngs::StdRng;
 
 use self::runner::{EarlyEnd, ScenarioRunner};
 use super::{ClusterError, EmbeddedCluster};
-use crate::faults::journal::{ClientRole, Work, to_millis};
+use crate::faults::journal::to_millis;
 use crate::tasks::MAX_TIMEOUT;
 
-pub use self::catalog::{PlayedScenario, Program, Scenario, UnknownScenario};
+pub use self::catalog::{PlayedScenario, Scenario, UnknownScenario};
+pub use self::supervision::{ClientTraffic, ExpiredSessions, Program};
+pub use crate::faults::journal::RequestCounts;
 
 /// Longer than the timeouts of the common libraries.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -45,26 +48,6 @@ pub struct Play<'a> {
     timeout: Duration,
     hold: Option<Duration>,
     program: Option<&'a dyn Program>,
-}
-
-/// What the clients have done since the journal started. See [`EmbeddedCluster::traffic`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ClientTraffic {
-    /// Whether any client has sent a request.
-    pub has_clients: bool,
-    /// The time since a client last wrote a record or was sent one. `None` if no client has.
-    pub time_without_records: Option<Duration>,
-    /// The time since a reader last committed a higher offset. `None` if no reader has.
-    pub time_without_commits: Option<Duration>,
-    /// The time since the last fault ended, or since the journal started. `None` during a fault.
-    pub time_without_faults: Option<Duration>,
-    /// The time from the first record that a client was sent to the first one that a client wrote. `None` unless both happened in this order.
-    pub time_to_first_write: Option<Duration>,
-    /// Topic, partition and next offset of each client that fetches.
-    pub positions: Vec<(String, i32, i64)>,
-    /// The positions that a client has chosen, for example with `auto.offset.reset`, and from which it was sent no record yet.
-    pub chosen_positions: Vec<(String, i32, i64)>,
 }
 
 impl EmbeddedCluster {
@@ -99,33 +82,6 @@ impl EmbeddedCluster {
         let (topic, seed) = (topic.into().map(str::to_owned), rand::random::<u32>().into());
         Play { cluster: self, scenario, topic, seed, timeout: CLIENT_TIMEOUT, hold: None, program: None }
     }
-
-    /// Returns what the clients have done since the [journal started](Self::start_journal).
-    pub fn traffic(&self) -> ClientTraffic {
-        let (status, state) = (self.journal.status(), self.registry.cluster_state());
-        let record_at = status.work.iter().filter(|work| work.count > 0).map(|work| work.last_at).max();
-        let time_since = |at: u64| Duration::from_millis(status.now.saturating_sub(at));
-        let readers = || status.work.iter().filter(|work| work.role == ClientRole::Reader);
-        let position = |work: &Work| {
-            Some((state.topic_by_id(work.partition.topic)?.0.clone(), work.partition.number, work.position))
-        };
-        let first_at = |role| {
-            let work = status.work.iter().filter(|work| work.role == role && work.count > 0);
-            work.map(|work| work.first_at).min()
-        };
-        let first_records = first_at(ClientRole::Writer).zip(first_at(ClientRole::Reader));
-        ClientTraffic {
-            time_to_first_write: first_records
-                .and_then(|(written_at, read_at)| written_at.checked_sub(read_at))
-                .map(Duration::from_millis),
-            has_clients: !status.clients.is_empty(),
-            time_without_records: record_at.map(time_since),
-            time_without_commits: readers().filter_map(|work| work.committed_at).max().map(time_since),
-            time_without_faults: status.healed_at.map(time_since),
-            positions: readers().filter_map(position).collect(),
-            chosen_positions: readers().filter(|work| work.has_jumped).filter_map(position).collect(),
-        }
-    }
 }
 
 impl<'a> Play<'a> {
@@ -147,7 +103,8 @@ impl<'a> Play<'a> {
         self
     }
 
-    /// Lets the scenario start a program, and kill it.
+    /// Lets the scenario start a program. The caller then judges whether the program recovers, so the scenario does not fail if a client
+    /// stays idle.
     pub fn program(mut self, program: &'a dyn Program) -> Self {
         self.program = Some(program);
         self

@@ -7,13 +7,13 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use tokio::time::{Instant, sleep};
 
-use super::catalog::Program;
+use super::supervision::Program;
 use crate::cluster::{ClusterError, EmbeddedCluster};
 use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work, to_millis};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a client that works gets to show what a scenario needs. Most libraries commit every 5 s.
-pub(super) const NEED_TIMEOUT: Duration = Duration::from_secs(12);
+const NEED_TIMEOUT: Duration = Duration::from_secs(12);
 /// A client works steadily after this number of successes, spread over [`STEADY_MS`]. They show its usual pauses.
 const STEADY_COUNT: u64 = 5;
 const STEADY_MS: Millis = 1_000;
@@ -86,6 +86,11 @@ impl ScenarioRunner<'_> {
         self.topic.as_deref().unwrap_or("a topic")
     }
 
+    /// How long a client that works gets to send the request that the scenario needs.
+    pub(super) fn request_timeout(&self) -> Duration {
+        self.program.map_or(NEED_TIMEOUT, Program::request_timeout).min(self.timeout)
+    }
+
     pub(super) fn is_program_done(&self) -> bool {
         self.program.is_some_and(Program::is_done)
     }
@@ -118,7 +123,7 @@ impl ScenarioRunner<'_> {
             needed().map(|work| work.count).sum::<u64>() >= STEADY_COUNT
                 && needed().any(|work| work.first_at + STEADY_MS <= status.now)
         };
-        self.until(NEED_TIMEOUT.min(self.timeout), is_steady).await;
+        self.until(self.request_timeout(), is_steady).await;
         let work = self.recent_work();
         if !work.iter().filter(is_new).any(is_needed) {
             return not_tested(format!("no client {lack} {}", self.describe_topic()));
@@ -140,7 +145,7 @@ impl ScenarioRunner<'_> {
 
     /// Waits until `condition` is true for what is not about one topic, such as a commit.
     pub(super) async fn wait_for_need(&self, condition: impl Fn(&JournalStatus) -> bool) -> bool {
-        self.until(NEED_TIMEOUT.min(self.timeout), condition).await
+        self.until(self.request_timeout(), condition).await
     }
 
     pub(super) fn choose<T: Clone + Ord>(&mut self, options: impl IntoIterator<Item = T>) -> Option<T> {
@@ -227,14 +232,16 @@ impl ScenarioRunner<'_> {
     /// Heals the cluster, and waits until the clients of `touched` work again: on these partitions after `since`, or on any from now on.
     pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         self.restore().await?;
-        // A client can be without a connection while it backs off. A program tells by itself when it is done.
-        let patience =
-            if self.program.is_some() { self.timeout / 2 } else { NEED_TIMEOUT.min(self.timeout / 2) };
+        // A client can be without a connection while it backs off.
+        let patience = NEED_TIMEOUT.min(self.timeout / 2);
         let healed_at = self.now();
         let healed = Some(Healed { at: healed_at, ends_count_at: healed_at + to_millis(patience) });
-        while !self.until(self.timeout, |status| find_idle(status, touched, since, healed).is_none()).await
-            && !self.is_program_done()
-        {
+        let has_resumed = |status: &JournalStatus| find_idle(status, touched, since, healed).is_none();
+        if self.program.is_some() {
+            self.wait_for_need(has_resumed).await;
+            return Ok(());
+        }
+        while !self.until(self.timeout, has_resumed).await {
             let status = self.status();
             let awaited: Vec<Work> =
                 touched.iter().filter(|work| !is_rare_writer(&status, work, healed_at)).copied().collect();
@@ -251,7 +258,9 @@ impl ScenarioRunner<'_> {
     /// Ends the scenario as not tested unless one of these partitions was used after `since`.
     pub(super) fn expect_use(&self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         let is_touched = |work: &Work| touched.iter().any(|before| before.partition == work.partition);
-        if self.status().work.iter().any(|work| work.last_at > since && is_touched(work)) {
+        // A program that is not done gets more work from its supervisor.
+        let has_work_left = self.program.is_some() && !self.is_program_done();
+        if has_work_left || self.status().work.iter().any(|work| work.last_at > since && is_touched(work)) {
             return Ok(());
         }
         not_tested("no client used the partitions of the fault after it had begun")
@@ -320,7 +329,8 @@ mod tests {
             broker: 1,
             acks: 0,
             position: 900,
-            has_jumped: false,
+            started_from: None,
+            rereads: 0,
             committed: 300,
             committed_at: Some(99_000),
         }

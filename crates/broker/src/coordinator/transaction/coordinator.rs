@@ -66,6 +66,11 @@ impl TransactionCoordinator {
         self.submit(id, move |context, id| operations::end_transaction(context, id, end)).await
     }
 
+    /// Aborts the open transaction of an id, as its timeout would. The response says whether there was one.
+    pub(crate) async fn expire(&self, id: &str) -> PendingResponse<bool> {
+        self.submit(id, |context, id| Ok(operations::expire(context, id))).await
+    }
+
     /// Waits for the next transaction that needs markers.
     pub(crate) async fn next_decided(&self) -> Option<DecidedTransaction> {
         self.decided.lock().await.recv().await

@@ -48,7 +48,7 @@ impl TransactionStatus {
         }
     }
 
-    pub(super) fn needs_markers(self) -> bool {
+    pub(crate) fn needs_markers(self) -> bool {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
 

@@ -188,6 +188,16 @@ pub(super) fn end_transaction(
     Ok(client)
 }
 
+/// Aborts an open transaction before its timeout. A two-phase commit has no timeout, and stays open.
+pub(super) fn expire(context: &mut TransactionContext<'_>, id: &str) -> bool {
+    let Some(open) = context.state.ids.get(id).cloned() else { return false };
+    let can_expire = open.status == TransactionStatus::Ongoing && open.timeout_ms != NO_TIMEOUT;
+    if can_expire {
+        abort_and_fence(context, id, &open, Some(open.client()));
+    }
+    can_expire
+}
+
 /// Answers an EndTxn for a transaction that is decided already, by an earlier request or by its timeout.
 fn repeat_end(
     context: &mut TransactionContext<'_>,

@@ -185,7 +185,7 @@ pub(crate) enum FaultScope {
     /// The requests to a broker that is killed, stopped or paused. Healing does not end this: only a restart or a resume does.
     NotRunning(i32),
     AllBrokers,
-    /// All clients: their program is killed, and has not connected again yet.
+    /// All clients: their program is killed, and is not at work again yet.
     Crash,
     /// The clients with this client.id.
     Client(String),
@@ -215,8 +215,6 @@ pub(crate) struct SeenFault {
 pub(crate) struct SeenClient {
     pub(crate) name: ClientName,
     pub(crate) first_request_at: Millis,
-    /// The first request on its newest connection.
-    pub(crate) connected_at: Millis,
     pub(crate) is_connected: bool,
     /// It has no connection, and has closed the last one itself.
     pub(crate) has_ended: bool,
@@ -260,10 +258,12 @@ pub(crate) struct Work {
     pub(crate) broker: i32,
     /// A writer's acks.
     pub(crate) acks: i16,
-    /// A reader's next offset.
+    /// A reader's next offset; −1 if it has not fetched since its program was restarted.
     pub(crate) position: i64,
-    /// Whether a reader has chosen its position, and was sent no record since.
-    pub(crate) has_jumped: bool,
+    /// The offset at which a reader last began to read: its first one, or the one to which it went back.
+    pub(crate) started_from: Option<i64>,
+    /// How often a reader went back to the same offset as the time before.
+    pub(crate) rereads: u64,
     /// The highest offset that a reader has committed.
     pub(crate) committed: i64,
     /// When it first committed that offset. A reader that is busy with one large fetch shows its progress only here.
@@ -293,6 +293,21 @@ pub(crate) struct JournalStatus {
     pub(crate) clients: Vec<SeenClient>,
     pub(crate) work: Vec<Work>,
     pub(crate) commits: Vec<LastCommit>,
-    /// The end of the last fault, or 0. `None` during a fault.
-    pub(crate) healed_at: Option<Millis>,
+    pub(crate) requests: RequestCounts,
+}
+
+/// How many requests the clients have sent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RequestCounts {
+    /// Requests of any kind.
+    pub total: u64,
+    /// Batches that a leader has appended.
+    pub writes: u64,
+    /// Fetches that returned records, counted for each partition.
+    pub fetches: u64,
+    /// Offset commits that were accepted outside of a transaction.
+    pub commits: u64,
+    /// Transactions that a client has committed or aborted.
+    pub transactions: u64,
 }

@@ -10,17 +10,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use milena_protocol::ApiKey;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::tasks::Clock;
 
-pub use self::events::ClientName;
 pub(crate) use self::events::{
     ClientAction, ClientIndex, ClientRole, Coordinated, FaultScope, JournalCopy, JournalEvent,
     JournalPartition, JournalStatus, LastCommit, Millis, ResponseStatus, SeenAppend, SeenClient, SeenCommit,
     SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
 };
+pub use self::events::{ClientName, RequestCounts};
 pub(crate) use self::trace::{ConnectionTrace, Receipt};
 
 /// About 80 MB.
@@ -52,6 +53,7 @@ struct JournalState {
     members: BTreeMap<(String, String), (SeenMember, Arc<ConnectionTrace>)>,
     work: BTreeMap<(ClientIndex, ClientRole, JournalPartition), Work>,
     commits: BTreeMap<Coordinated, LastCommit>,
+    requests: RequestCounts,
     last_fault: FaultNumber,
     /// Also kept while the journal is off, for the log.
     active_faults: BTreeMap<FaultNumber, SeenFault>,
@@ -124,6 +126,11 @@ impl Journal {
         }
     }
 
+    /// Forgets the positions of all readers, because their program has ended.
+    pub(crate) fn forget_positions(&self) {
+        self.state.lock().work.values_mut().for_each(|work| work.position = -1);
+    }
+
     /// Returns the recorder for a client's request; `None` if the journal is off.
     pub(crate) fn recorder(
         self: &Arc<Self>,
@@ -157,8 +164,7 @@ impl Journal {
                 .push((SeenClient { name, first_request_at: now, ..Default::default() }, Vec::new()));
         }
         let index = index.unwrap_or(state.clients.len() - 1);
-        let (client, connections) = state.clients.get_mut(index)?;
-        client.connected_at = now;
+        let (_, connections) = state.clients.get_mut(index)?;
         connections.retain(|connection| connection.end.get().is_none());
         connections.push(Arc::clone(connection));
         Some(ClientIndex(index))
@@ -171,10 +177,7 @@ impl Journal {
             clients: state.clients(),
             work: state.work.values().copied().collect(),
             commits: state.commits.values().cloned().collect(),
-            healed_at: state
-                .active_faults
-                .is_empty()
-                .then(|| state.ended_faults.last().and_then(|fault| fault.to).unwrap_or(0)),
+            requests: state.requests,
         }
     }
 
@@ -277,7 +280,8 @@ impl JournalRecorder {
             broker,
             acks: 0,
             position: -1,
-            has_jumped: false,
+            started_from: None,
+            rereads: 0,
             committed: 0,
             committed_at: None,
         };
@@ -299,21 +303,31 @@ impl JournalRecorder {
             work.acks = append.acks;
             self.count(work);
         }
+        state.requests.writes += 1;
         let awaited = (append.acks != 0).then(|| Arc::clone(&receipt));
         self.push(state, ClientAction::Append(append), awaited);
         receipt
     }
 
     pub(crate) fn record_fetch(&self, fetch: SeenFetch) {
-        let state = &mut *self.journal.state.lock();
-        let Some(work) = self.work(state, ClientRole::Reader, fetch.partition) else { return };
-        let has_moved = std::mem::replace(&mut work.position, fetch.to) != fetch.to;
-        if fetch.to > fetch.from {
-            self.count(work);
-        } else if !has_moved {
+        // A fetch that waits for records can outlive its program. Its response reaches no client.
+        if self.connection.is_closed_by_client() {
             return;
         }
-        work.has_jumped = fetch.to <= fetch.from;
+        let state = &mut *self.journal.state.lock();
+        let Some(work) = self.work(state, ClientRole::Reader, fetch.partition) else { return };
+        let previous = std::mem::replace(&mut work.position, fetch.to);
+        let has_records = fetch.to > fetch.from;
+        if previous < 0 || fetch.from < previous {
+            work.rereads += u64::from(has_records && work.started_from == Some(fetch.from));
+            work.started_from = Some(fetch.from);
+        }
+        if has_records {
+            self.count(work);
+            state.requests.fetches += 1;
+        } else if previous == fetch.to {
+            return;
+        }
         self.push(state, ClientAction::Fetch(fetch), None);
     }
 
@@ -321,9 +335,11 @@ impl JournalRecorder {
         &self,
         group: &str,
         is_by_member: bool,
+        is_transactional: bool,
         offsets: Vec<(JournalPartition, i64)>,
     ) {
         let (state, group) = (&mut *self.journal.state.lock(), Arc::<str>::from(shorten(group)));
+        state.requests.commits += u64::from(!is_transactional);
         for (partition, offset) in offsets {
             if let Some(work) = state.work.get_mut(&(self.client, ClientRole::Reader, partition))
                 && offset > work.committed
@@ -338,6 +354,7 @@ impl JournalRecorder {
 
     pub(crate) fn record_end_of_transaction(&self, transactional_id: &str, producer_id: i64) {
         let state = &mut *self.journal.state.lock();
+        state.requests.transactions += 1;
         self.push(state, ClientAction::EndTransaction { producer_id }, None);
         self.record_last_commit(state, Coordinated::Transaction(shorten(transactional_id)));
     }
@@ -387,8 +404,14 @@ impl JournalRecorder {
         }
     }
 
-    pub(crate) fn record_metadata_request(&self) {
-        if let Some((client, _)) = self.journal.state.lock().clients.get_mut(self.client.0) {
+    pub(crate) fn record_request(&self, api: ApiKey) {
+        let state = &mut *self.journal.state.lock();
+        state.requests.total += 1;
+        if api == ApiKey::OffsetFetch {
+            self.push(state, ClientAction::PositionLookup, None);
+        } else if api == ApiKey::Metadata
+            && let Some((client, _)) = state.clients.get_mut(self.client.0)
+        {
             client.metadata_broker = Some(self.broker);
         }
     }
@@ -418,16 +441,16 @@ mod tests {
     }
 
     #[test]
-    fn reader_has_jumped_until_it_is_sent_a_record() {
+    fn only_a_return_to_the_same_offset_is_a_reread() {
         let journal = Arc::new(Journal::default());
         journal.start();
         let recorder = journal.recorder(1, &Arc::default(), ClientName::default).unwrap();
         let partition = JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 };
-        for (from, to, has_jumped) in
-            [(0, 2, false), (2, 2, false), (9, 9, true), (9, 9, true), (9, 10, false)]
+        for (from, to, rereads) in
+            [(0, 5, 0), (5, 9, 0), (0, 9, 1), (3, 9, 1), (6, 9, 1), (6, 9, 2), (9, 9, 2)]
         {
             recorder.record_fetch(SeenFetch { partition, from, to, reads_committed: false });
-            assert_eq!(journal.status().work[0].has_jumped, has_jumped, "{from}..{to}");
+            assert_eq!(journal.status().work[0].rereads, rereads, "{from}..{to}");
         }
     }
 
@@ -440,7 +463,7 @@ mod tests {
         recorder.record_fetch(SeenFetch { partition, from: 0, to: 9, reads_committed: false });
         for (offset, at) in [(0, None), (2, Some(20)), (2, Some(20)), (1, Some(20)), (3, Some(50))] {
             tokio::time::advance(Duration::from_millis(10)).await;
-            recorder.record_commit("g", true, vec![(partition, offset)]);
+            recorder.record_commit("g", true, false, vec![(partition, offset)]);
             assert_eq!(journal.status().work[0].committed_at, at, "{offset}");
         }
     }

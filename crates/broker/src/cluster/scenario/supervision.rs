@@ -1,0 +1,116 @@
+//! What the supervisor of a program, such as `milena check`, needs from the cluster. All clients of the cluster belong to that program.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use milena_protocol::ErrorCode;
+
+use crate::cluster::{ClusterError, EmbeddedCluster};
+use crate::coordinator::transaction::TransactionStatus;
+use crate::faults::FaultGuard;
+use crate::faults::journal::{ClientRole, FaultScope, RequestCounts};
+use crate::tasks::BoxFuture;
+
+/// A supervised program. See [`Play::program`](super::Play::program).
+pub trait Program: Sync {
+    /// Starts it, unless it is running. A scenario calls this once, when the cluster is ready for the program.
+    fn start(&self);
+
+    /// Whether it has no more work. The scenario then no longer waits for it.
+    fn is_done(&self) -> bool;
+
+    /// How long a scenario should wait for its next write or commit.
+    fn request_timeout(&self) -> Duration;
+}
+
+/// What the clients have done since the journal started. See [`EmbeddedCluster::traffic`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientTraffic {
+    /// Whether any client has an open connection.
+    pub is_connected: bool,
+    /// The numbers of their requests.
+    pub requests: RequestCounts,
+    /// The topics to which they have written.
+    pub written_topics: BTreeSet<String>,
+    /// Those of the topics to which a client writes with acks=0 or acks=1.
+    pub topics_without_acks_all: BTreeSet<String>,
+    /// Whether any client writes with acks=1 or acks=all.
+    pub awaits_acknowledgements: bool,
+    /// The next offset of each partition from which a client has fetched since [`expire_sessions`](EmbeddedCluster::expire_sessions).
+    pub positions: BTreeMap<(String, i32), i64>,
+    /// For each partition, how often a client went back to the same offset as the time before.
+    pub rereads: BTreeMap<(String, i32), u64>,
+}
+
+/// What a program has left behind. See [`EmbeddedCluster::expire_sessions`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ExpiredSessions {
+    /// The members that were removed from their groups.
+    pub members: usize,
+    /// The open transactions that were aborted.
+    pub transactions: usize,
+}
+
+impl EmbeddedCluster {
+    /// Returns what the clients have done since the [journal started](Self::start_journal).
+    pub fn traffic(&self) -> ClientTraffic {
+        let (status, state) = (self.journal.status(), self.registry.cluster_state());
+        let mut traffic = ClientTraffic {
+            is_connected: status.clients.iter().any(|client| client.is_connected),
+            requests: status.requests,
+            ..ClientTraffic::default()
+        };
+        for work in &status.work {
+            let Some((topic, _)) = state.topic_by_id(work.partition.topic) else { continue };
+            if work.role == ClientRole::Writer {
+                traffic.written_topics.insert(topic.clone());
+                traffic.topics_without_acks_all.extend((work.acks >= 0).then(|| topic.clone()));
+                traffic.awaits_acknowledgements |= work.acks != 0;
+                continue;
+            }
+            let partition = (topic.clone(), work.partition.number);
+            *traffic.rereads.entry(partition.clone()).or_default() += work.rereads;
+            if work.position >= 0 {
+                let position = traffic.positions.entry(partition).or_default();
+                *position = work.position.max(*position);
+            }
+        }
+        traffic
+    }
+
+    /// Records that the program is down until the guard is dropped. The report shows this time as a fault, and not as a stall.
+    pub fn record_downtime(&self, description: &str) -> FaultGuard {
+        self.guard(description.to_owned(), FaultScope::Crash, Vec::new(), None)
+    }
+
+    /// Does at once what the timeouts would do after the program has ended: removes all members from their groups, and aborts all open
+    /// transactions. When it returns, the markers of all decided transactions are written.
+    ///
+    /// # Errors
+    /// [`ClusterError::TimedOut`] if a coordinator is missing for 30 s.
+    pub async fn expire_sessions(&self) -> Result<ExpiredSessions, ClusterError> {
+        self.journal.forget_positions();
+        let members = self.expire_members(None).await?;
+        let aborted = AtomicUsize::new(0);
+        let abort = || -> BoxFuture<'_, _> {
+            Box::pin(async {
+                for id in self.running() {
+                    let Some(broker) = self.available_broker(id) else { continue };
+                    let coordinator = &broker.transactions;
+                    for open in coordinator.list(|txn| txn.status == TransactionStatus::Ongoing).await? {
+                        let is_aborted = coordinator.expire(&open.transactional_id).await.receive().await?;
+                        aborted.fetch_add(is_aborted.into(), Ordering::Relaxed);
+                    }
+                    if !coordinator.list(|txn| txn.status.needs_markers()).await?.is_empty() {
+                        return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+                    }
+                }
+                Ok(())
+            })
+        };
+        self.ask_coordinator("the end of all transactions", abort).await?;
+        Ok(ExpiredSessions { members, transactions: aborted.into_inner() })
+    }
+}

@@ -1,0 +1,91 @@
+//! [`Fault`]: the values of `milena check --scenario`.
+
+use milena_broker::scenario::Scenario;
+
+/// What goes wrong in one run of a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    Crash(CrashPoint),
+    Deploy,
+    RefusedWrites,
+    /// A scenario of the cluster.
+    Cluster(Scenario),
+}
+
+/// The moment at which the program is killed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CrashPoint {
+    AfterCommit,
+    BeforeCommit,
+    BeforeWrite,
+    AfterWrite,
+    InTransaction,
+    AfterTransaction,
+    AfterFetch,
+}
+
+impl Fault {
+    /// All faults in the order of a check. The crashes come first, because they find the most mistakes.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        use CrashPoint::*;
+        let crashes =
+            [AfterCommit, BeforeCommit, BeforeWrite, AfterWrite, InTransaction, AfterTransaction, AfterFetch];
+        let scenarios = Scenario::ALL.into_iter().filter(|scenario| *scenario != Scenario::ClientCrashes);
+        crashes
+            .into_iter()
+            .map(Self::Crash)
+            .chain([Self::Deploy, Self::RefusedWrites])
+            .chain(scenarios.map(Self::Cluster))
+    }
+
+    /// Whether `--scenario NAME` selects this fault. `client-crashes` stands for all crash points.
+    pub(crate) fn is_selected_by(self, name: &str) -> bool {
+        name == self.name() || (name == Scenario::ClientCrashes.name() && matches!(self, Self::Crash(_)))
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        self.texts().0
+    }
+
+    pub(crate) fn description(self) -> &'static str {
+        self.texts().1
+    }
+
+    fn texts(self) -> (&'static str, &'static str) {
+        use CrashPoint::*;
+        match self {
+            Self::Crash(AfterCommit) => (
+                "crash-after-commit",
+                "the program is killed just after an offset commit, at times while its writes are held",
+            ),
+            Self::Crash(BeforeCommit) => (
+                "crash-before-commit",
+                "the program is killed when an offset commit arrives, and the commit is dropped",
+            ),
+            Self::Crash(BeforeWrite) => {
+                ("crash-before-write", "the program is killed when a write arrives, and the write is dropped")
+            }
+            Self::Crash(AfterWrite) => {
+                ("crash-after-write", "the program is killed after a write, before its acknowledgement")
+            }
+            Self::Crash(InTransaction) => {
+                ("crash-in-transaction", "the program is killed just before the end of a transaction")
+            }
+            Self::Crash(AfterTransaction) => (
+                "crash-after-transaction",
+                "the program is killed after the end of a transaction, before the response",
+            ),
+            Self::Crash(AfterFetch) => {
+                ("crash-after-fetch", "the program is killed at a random moment after it has received input")
+            }
+            Self::Deploy => {
+                ("deploy", "the program gets SIGTERM under load, at times while it has to retry its writes")
+            }
+            Self::RefusedWrites => (
+                "refused-writes",
+                "for 3 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry",
+            ),
+            Self::Cluster(scenario) => (scenario.name(), scenario.description()),
+        }
+    }
+}

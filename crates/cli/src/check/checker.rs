@@ -1,0 +1,285 @@
+//! [`Checker`]: makes the runs that one verdict needs.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use indicatif::ProgressBar;
+use milena_broker::report::FindingKind;
+use milena_broker::scenario::Scenario;
+use parking_lot::Mutex;
+
+use super::outcome::{RunOutcome, repeat_command};
+use super::process::Output;
+use super::rules::completion::{Ending, Patience};
+use super::rules::difference::Difference;
+use super::rules::plan::{Profile, Setting};
+use super::rules::reference::Reference;
+use super::rules::result::RunResult;
+use super::rules::verdict::CheckVerdict::{Failed, Passed, Undecided};
+use super::rules::verdict::{Judgement, judge};
+use super::run::{FinishedRun, RunKind, RunPlan, execute};
+use super::setup::Setup;
+use crate::args::fault::Fault;
+use crate::os::HAS_SIGTERM;
+use crate::output::count;
+use crate::{UsageError, in_one_line};
+
+/// A start that a silent bootstrap address delays by less is not reported.
+const MIN_START_DELAY: Duration = Duration::from_secs(2);
+const DISAGREEMENT_ADVICE: &str = "\
+Make the result repeatable, or compare less of it:
+  --reset COMMAND if the program keeps state outside of Kafka
+  --key-separator TEXT if the result depends on the order of related lines, which must then share a key
+  --ignore-field PATH or --compare TOPIC=records|latest|keys if a part of each record varies
+  --ignore-topic TOPIC for metrics; for windows of wall-clock time, also an --observe that adds them up
+  an --observe that prints no generated ids and no timestamps";
+
+pub(super) struct Checker {
+    pub(super) setup: Setup,
+    pub(super) bar: ProgressBar,
+    pub(super) profile: Profile,
+    /// The results of the runs without faults, and what they agree on.
+    reference: Mutex<(Vec<RunResult>, Option<Arc<Reference>>)>,
+    /// Once a run has failed, the exit code is settled. Later runs then neither wait the whole timeout nor need a control run.
+    has_failed: AtomicBool,
+}
+
+impl Checker {
+    pub(super) fn new(setup: Setup, bar: ProgressBar) -> Self {
+        // Until a run shows otherwise, a program whose commits are behind is not done.
+        let profile = Profile { commits_reach_end: true, ..Profile::default() };
+        Self { setup, bar, profile, reference: Mutex::default(), has_failed: false.into() }
+    }
+
+    pub(super) fn setting(&self) -> Setting {
+        let can_compare = self.setup.args.drive.is_some() || self.reference.lock().1.is_some();
+        Setting { has_fixed_address: self.setup.args.port.is_some(), has_sigterm: HAS_SIGTERM, can_compare }
+    }
+
+    /// Makes the runs without faults. Also returns whether faults can be played.
+    pub(super) async fn establish_reference(&mut self) -> anyhow::Result<(RunOutcome, bool)> {
+        let mut outcome = self.new_outcome(None);
+        let established = self.run_references(&mut outcome).await;
+        let can_play = undecided_on_error(established, &mut outcome.judgement)?;
+        Ok((outcome, can_play.unwrap_or(false)))
+    }
+
+    async fn run_references(&mut self, outcome: &mut RunOutcome) -> anyhow::Result<bool> {
+        let args = &self.setup.args;
+        // The brokers can prove the losses of a plain producer even without a reference.
+        let is_plain_producer = args.feeds.is_empty() && args.drive.is_none();
+        let steady = self.run(&self.plan(RunKind::Steady), outcome).await?;
+        self.profile = steady.profile.clone();
+        outcome.description = "none; the input arrives at a steady pace";
+        self.judge(&steady, outcome);
+        if steady.result.topics.is_empty() && steady.result.lines == steady.initial_lines {
+            outcome.judgement.verdict = Undecided;
+            ensure!(
+                steady.result.is_empty(),
+                "the program did not change what --observe prints. If that is the result of an earlier run, use --reset with a command that deletes it"
+            );
+            bail!(
+                "the program has no result: it wrote to no topic, and no line was observed. Use --observe if it writes to a database, or --topic if its output topic must exist"
+            );
+        }
+        if let Some(ids) = steady.difference.sources.first() {
+            if ids.missing.total() == ids.expected {
+                outcome.judgement = Judgement::default();
+                bail!("none of the ids that --drive printed is in a key, a value or an observed line");
+            }
+            outcome.judgement.facts.insert(
+                0,
+                format!("{} accepted requests were looked for in the result.", count(ids.expected)),
+            );
+            return Ok(outcome.judgement.verdict == Passed);
+        }
+        if outcome.judgement.verdict != Passed {
+            return Ok(false);
+        }
+        if steady.facts.ending == Ending::Unsettled {
+            outcome
+                .judgement
+                .add(Undecided, "The result never stops changing, so there is none to compare with.");
+            outcome.judgement.advice.push("Use --ignore-topic for heartbeats and metrics, or a longer --timeout if the program was still at work.".to_owned());
+            return Ok(is_plain_producer);
+        }
+
+        // The first result only lets the second run end early. A difference between the two is not the program's failure.
+        self.add_reference(steady.result, &mut outcome.judgement);
+        let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Backlog) };
+        let backlog = FinishedRun { difference: Difference::default(), ..self.run(&plan, outcome).await? };
+        outcome.description = "none; all input arrives at once";
+        self.judge(&backlog, outcome);
+        if outcome.judgement.verdict != Passed {
+            return Ok(false);
+        }
+        let is_reset =
+            backlog.initial_lines.is_empty() || self.reference.lock().0[0].lines != backlog.initial_lines;
+        ensure!(
+            is_reset,
+            "--observe prints the whole result before the program has started. Use --reset with a command that deletes it"
+        );
+        ensure!(
+            args.observe.is_none() || !backlog.result.lines.is_empty(),
+            "--observe printed nothing after a run without faults"
+        );
+        self.profile.work_time = backlog.profile.work_time;
+        self.profile.result_pause = backlog.profile.result_pause;
+        self.profile.commits_reach_end &= backlog.profile.commits_reach_end;
+        let Some(reference) = self.add_reference(backlog.result, &mut outcome.judgement) else {
+            self.reference.lock().1 = None;
+            return Ok(is_plain_producer);
+        };
+        outcome
+            .judgement
+            .facts
+            .insert(0, format!("{} records in; out: {reference}.", count(backlog.facts.last.fed as u64)));
+        Ok(true)
+    }
+
+    /// Adds the result of a run without faults, and returns the new reference. If it disagrees with the others, the verdict is undecided.
+    fn add_reference(&self, result: RunResult, judgement: &mut Judgement) -> Option<Arc<Reference>> {
+        let (results, reference) = &mut *self.reference.lock();
+        match Reference::derive(&results.iter().chain([&result]).collect::<Vec<_>>(), &self.setup.compare) {
+            Ok(derived) => {
+                results.push(result);
+                Some(Arc::clone(reference.insert(Arc::new(derived))))
+            }
+            Err(difference) => {
+                judgement.facts.push(
+                    "The runs without faults disagree. Compared with the first one, the last one has:"
+                        .to_owned(),
+                );
+                judgement.facts.extend(difference);
+                (judgement.verdict, judgement.advice) = (Undecided, vec![DISAGREEMENT_ADVICE.to_owned()]);
+                None
+            }
+        }
+    }
+
+    pub(super) async fn check_fault(&self, fault: Fault) -> anyhow::Result<RunOutcome> {
+        let mut outcome = self.new_outcome(Some(fault));
+        let checked = self.run_fault(fault, &mut outcome).await;
+        undecided_on_error(checked, &mut outcome.judgement)?;
+        self.has_failed.fetch_or(outcome.judgement.verdict == Failed, Ordering::Relaxed);
+        Ok(outcome)
+    }
+
+    async fn run_fault(&self, fault: Fault, outcome: &mut RunOutcome) -> anyhow::Result<()> {
+        let mut plan = self.plan(RunKind::Fault(fault));
+        let mut run = self.run(&plan, outcome).await?;
+        self.judge(&run, outcome);
+        if run.facts.not_played.is_some() && outcome.judgement.verdict != Failed {
+            // The fault may have aimed at a broker that the program rarely needs.
+            (plan.seed, plan.request_timeout) = (plan.seed.wrapping_add(1), plan.request_timeout * 3);
+            run = self.run(&plan, outcome).await?;
+            self.judge(&run, outcome);
+        }
+        let is_proven_by_brokers =
+            run.report.findings.iter().any(|finding| self.setup.guarantee.is_broken_by(finding));
+        let differs =
+            plan.reference.is_some() && run.difference.sources.iter().any(|source| !source.is_empty());
+        if outcome.judgement.verdict != Failed
+            || !differs
+            || is_proven_by_brokers
+            || plan.patience != Patience::Full
+        {
+            return Ok(());
+        }
+
+        // Two runs can agree by chance: both may fall into the same minute, or be too short for a cache to emit intermediate values. So
+        // the fault is blamed only if a later run with the same pace, but without the fault, still has the reference's result.
+        let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Control(run.fault_time)) };
+        let control = self.run(&plan, &mut RunOutcome::default()).await?;
+        if let Some(reference) = self.add_reference(control.result, &mut outcome.judgement) {
+            run.difference = reference.compare(&run.result);
+            self.judge(&run, outcome);
+            if plan.reference.is_some_and(|old| old.to_string() != reference.to_string()) {
+                outcome.judgement.add(
+                    Passed,
+                    format!("After one more run without faults, the reference is: {reference}."),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn plan(&self, kind: RunKind) -> RunPlan {
+        RunPlan {
+            kind,
+            seed: self.setup.seed,
+            profile: self.profile.clone(),
+            reference: self.reference.lock().1.clone(),
+            patience: if self.has_failed.load(Ordering::Relaxed) {
+                Patience::UntilDone
+            } else {
+                Patience::Full
+            },
+            request_timeout: self.profile.request_timeout(),
+        }
+    }
+
+    async fn run(&self, plan: &RunPlan, outcome: &mut RunOutcome) -> anyhow::Result<FinishedRun> {
+        let name = plan.kind.name();
+        let show = |state: &str| self.bar.set_message(format!("{name}: {state}"));
+        show("starting");
+        let output = Output::tail_only(self.setup.create_log(name)?);
+        let finished = Box::pin(execute(&self.setup, plan, &output, &show)).await;
+        outcome.output_tail = output.tail();
+        finished
+    }
+
+    pub(super) fn new_outcome(&self, fault: Option<Fault>) -> RunOutcome {
+        let words: Vec<String> =
+            std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+        RunOutcome {
+            scenario: fault.map_or("reference", Fault::name),
+            description: fault.map_or("", Fault::description),
+            repeat: repeat_command(&words, fault.map(Fault::name), self.setup.seed),
+            ..RunOutcome::default()
+        }
+    }
+
+    fn judge(&self, run: &FinishedRun, outcome: &mut RunOutcome) {
+        let mut judgement = judge(&run.facts, &run.difference, &self.setup.guarantee);
+        // A member that does not leave its group at SIGTERM is reported with the reference, and not again with each fault.
+        let mut findings = run.report.findings.clone();
+        findings.retain(|finding| {
+            run.facts.fault.is_none() || finding.kind != FindingKind::LeftOpen || !finding.evidence.is_empty()
+        });
+        judgement.add_findings(&findings, &self.setup.guarantee);
+        for gap in &run.report.gaps {
+            judgement.add(Undecided, format!("Evidence is missing: {gap}."));
+        }
+        let delay = run.profile.startup_time.saturating_sub(self.profile.startup_time);
+        if run.facts.fault == Some(Fault::Cluster(Scenario::DeadBootstrapHost)) && delay >= MIN_START_DELAY {
+            let verdict =
+                if self.setup.args.max_stall.is_some_and(|limit| delay > limit) { Failed } else { Passed };
+            judgement.add(
+                verdict,
+                format!("The program began to work {:.1} s later than without faults.", delay.as_secs_f64()),
+            );
+        }
+        judgement.facts.extend(run.notes.iter().cloned());
+        let sources = || run.difference.sources.iter();
+        outcome.missing = run.difference.missing();
+        outcome.unexpected = sources().map(|source| source.unexpected.total()).sum();
+        outcome.duplicates = sources().map(|source| source.duplicates.total()).sum();
+        (outcome.judgement, outcome.stops, outcome.report) =
+            (judgement, run.stops.clone(), run.report.clone());
+    }
+}
+
+/// A run that could not be completed proves nothing about the program. Only a mistake in the command line ends the check.
+fn undecided_on_error<T>(result: anyhow::Result<T>, judgement: &mut Judgement) -> anyhow::Result<Option<T>> {
+    match result {
+        Err(error) if !error.is::<UsageError>() => {
+            judgement.facts.push(format!("No verdict: {}.", in_one_line(&error)));
+            (judgement.verdict, judgement.shows_output) = (Undecided, true);
+            Ok(None)
+        }
+        other => other.map(Some),
+    }
+}

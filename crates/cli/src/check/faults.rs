@@ -1,0 +1,401 @@
+//! Plays one fault against the running program, and meters the input so that the fault meets work in flight.
+//!
+//! The cluster sees every request. To crash the program at an exact step, it holds back a request or its response, the supervisor kills
+//! the program, and the request is then dropped or stays applied. Everything that happens here can also happen in production, so the
+//! timing decides only whether a mistake is found. It cannot make a sound program fail.
+
+use std::time::Duration;
+
+use milena_broker::scenario::{Program, Scenario};
+use milena_broker::{FaultGuard, Intercept, InterceptAction};
+use milena_protocol::{ApiKey, ErrorCode};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::time::{Instant, sleep};
+
+use super::input::Input;
+use super::process::wait_until;
+use super::run::{FEED_INTERVAL, Run, committed_offset, current_offsets};
+use super::supervisor::{Phase, StopSignal};
+use crate::args::fault::{CrashPoint, Fault};
+
+/// How often the program is killed at a random moment. A crash at an exact step is played twice, or once for each output topic.
+const RANDOM_ROUNDS: usize = 4;
+/// The share of the remaining input in one burst.
+const BURST_SHARE: f64 = 0.1;
+/// The share that arrives while the program is down.
+const DOWNTIME_SHARE: f64 = 0.02;
+/// Asynchronous work goes on while a request is held, so the kill must follow quickly.
+const TRIGGER_INTERVAL: Duration = Duration::from_millis(2);
+/// Requests within this time belong to the same step of the program, such as one commit for each partition.
+const STEP_TIME: Duration = Duration::from_millis(300);
+/// A burst that aims at a commit is spread over so many portions, because the time of that commit is only an estimate.
+const AIMED_PORTIONS: u32 = 6;
+const REFUSAL_TIME: Duration = Duration::from_secs(3);
+/// How long writes must be retried after SIGTERM.
+const RETRY_TIME: Duration = Duration::from_millis(1_500);
+
+/// The moment to stop the program has come.
+struct Trigger {
+    /// The intercept that keeps the program at this step, if there is one.
+    held: Option<FaultGuard>,
+}
+
+impl Program for Run<'_> {
+    fn start(&self) {
+        self.supervisor.start();
+    }
+
+    fn is_done(&self) -> bool {
+        self.supervisor.status().phase == Phase::Finished
+    }
+
+    fn request_timeout(&self) -> Duration {
+        self.plan.request_timeout
+    }
+}
+
+impl Run<'_> {
+    /// Feeds the program slowly until `work` is done, and then releases the rest of the input.
+    pub(super) async fn with_metered_input<T>(&self, work: impl Future<Output = T>) -> T {
+        let metering = async {
+            loop {
+                sleep(FEED_INTERVAL).await;
+                if self.supervisor.status().phase == Phase::Working {
+                    self.release(self.plan.profile.feed_share(FEED_INTERVAL));
+                }
+            }
+        };
+        let done = tokio::select! {
+            done = work => done,
+            never = metering => never,
+        };
+        if let Some(feed) = self.input.feed() {
+            feed.release(f64::INFINITY);
+        }
+        done
+    }
+
+    /// Releases a share of the remaining lines that have an effect.
+    ///
+    /// A program that announces each of 40 customers once may write only for the first 100 of 1,000 lines. The fault must meet those.
+    fn release(&self, share: f64) {
+        if let Some(feed) = self.input.feed() {
+            let end = self.plan.profile.productive_lines.min(feed.total() - self.tail_lines());
+            feed.release((end as f64 - feed.released()).max(0.0) * share);
+        }
+    }
+
+    /// Like [`release`](Self::release), but releases the whole tail if only that is left.
+    fn release_burst(&self, share: f64) {
+        match self.input.feed() {
+            Some(feed) if self.is_at_tail() => feed.release(f64::INFINITY),
+            _ => self.release(share),
+        }
+    }
+
+    /// See [`Reference::tail_lines`](super::rules::reference::Reference::tail_lines).
+    fn tail_lines(&self) -> usize {
+        match (&self.plan.reference, self.input.feed()) {
+            (Some(reference), Some(feed)) => reference.tail_lines(feed.total()),
+            _ => 0,
+        }
+    }
+
+    fn is_at_tail(&self) -> bool {
+        self.input.feed().is_some_and(|feed| feed.released() >= (feed.total() - self.tail_lines()) as f64)
+    }
+
+    /// Releases all input except for its tail, and gives the program the time to commit it.
+    async fn advance_to_tail(&self) -> anyhow::Result<()> {
+        let Some(feed) = self.input.feed() else { return Ok(()) };
+        let (lines, profile) = (feed.total() - self.tail_lines(), &self.plan.profile);
+        feed.release_up_to(lines as f64);
+        let until = Instant::now() + (profile.work_time + profile.commit_interval) * 2;
+        while self.sample_input(&self.groups().await?).committed < i64::try_from(lines)?
+            && Instant::now() < until
+        {
+            sleep(STEP_TIME).await;
+        }
+        Ok(())
+    }
+
+    /// Starts the program, and plays the fault. Returns the reason if the fault met nothing that it could hurt.
+    pub(super) async fn play(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<Option<String>> {
+        if fault != Fault::Cluster(Scenario::DeadBootstrapHost) {
+            self.warm_up().await?;
+        }
+        let is_played = match fault {
+            Fault::Cluster(scenario) => return self.play_scenario(scenario).await,
+            Fault::RefusedWrites => self.refuse_writes().await?,
+            Fault::Crash(_) | Fault::Deploy => {
+                self.stop_repeatedly(fault, stops).await?;
+                !stops.is_empty()
+            }
+        };
+        Ok((!is_played).then(|| "the program did not send the request that the fault waits for".to_owned()))
+    }
+
+    /// Waits until the group has an offset in each partition, as it has in production. Without one, `auto.offset.reset=latest` would skip
+    /// records after any restart, which says nothing about the program's code.
+    async fn warm_up(&self) -> anyhow::Result<()> {
+        if matches!(self.input, Input::None) {
+            // A producer may finish quickly, so its fault is armed from the start.
+            self.supervisor.start();
+            return Ok(());
+        }
+        self.start_program().await?;
+        let Some(feed) = self.input.feed().filter(|_| !self.plan.profile.commit_interval.is_zero()) else {
+            return Ok(());
+        };
+        feed.release_one_of_each_partition();
+        let started_at = Instant::now();
+        while started_at.elapsed() < self.plan.request_timeout {
+            sleep(STEP_TIME).await;
+            let groups = self.groups().await?;
+            let offsets = current_offsets(&groups);
+            if feed.partitions().all(|partition| {
+                partition.is_empty() || committed_offset(&offsets, &partition.name).is_some()
+            }) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn play_scenario(&self, scenario: Scenario) -> anyhow::Result<Option<String>> {
+        let exits = self.supervisor.status().exits;
+        // A program may be careless with only one of its topics. The leader that dies must then be one of that topic.
+        let topic = self
+            .plan
+            .profile
+            .usage
+            .topic_without_acks_all
+            .as_deref()
+            .filter(|_| scenario == Scenario::UnreplicatedLeaderDies);
+        let play = self.cluster.play(scenario, topic).seed(self.plan.seed).timeout(self.setup.args.timeout);
+        let played = play.program(self).await?;
+        // A program that exits in a rebalance has felt it, even though the other member is then left without partitions.
+        let has_exited = scenario == Scenario::Rebalance && self.supervisor.status().exits > exits;
+        Ok(played.not_tested.filter(|_| !has_exited))
+    }
+
+    async fn refuse_writes(&self) -> anyhow::Result<bool> {
+        let mut is_played = false;
+        let topics = self.output_topics();
+        let rounds = topics.len() + usize::from(self.tail_lines() > 0);
+        for (round, topic) in topics.iter().copied().cycle().take(rounds).enumerate() {
+            if is_played {
+                // The program may have stopped at the previous topic. First it gets the chance to commit what it has not written.
+                self.wait_for_commit(self.plan.profile.commit_interval * 2).await;
+                self.supervisor.begin_downtime("the program gets SIGTERM");
+                self.supervisor.stop(StopSignal::Terminate).await?;
+                self.supervisor.expire_sessions().await?;
+                self.restart().await;
+            }
+            if round == topics.len() {
+                self.advance_to_tail().await?;
+            }
+            let action = InterceptAction::error(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+            let refusal = self.hold(Intercept::on(ApiKey::Produce).topic(topic), action).await?;
+            sleep(REFUSAL_TIME).await;
+            is_played |= refusal.is_some();
+        }
+        Ok(is_played)
+    }
+
+    async fn stop_repeatedly(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<()> {
+        use CrashPoint::{
+            AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
+        };
+
+        let (mut random, mut commit_period) = (StdRng::seed_from_u64(self.plan.seed), None);
+        let (drop_request, drop_response) = (InterceptAction::lose_request, InterceptAction::lose_response);
+        let topics = self.output_topics();
+        let rounds = match fault {
+            Fault::Crash(AfterCommit | BeforeWrite) | Fault::Deploy => 2 * topics.len().max(2),
+            Fault::Crash(AfterWrite) => topics.len().max(2),
+            Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
+            _ => RANDOM_ROUNDS,
+        };
+        let can_lose_work =
+            matches!(fault, Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy);
+        let has_tail_round = can_lose_work && self.tail_lines() > 0;
+        for round in 0..rounds + usize::from(has_tail_round) {
+            let is_tail_round = round == rounds;
+            if is_tail_round {
+                self.advance_to_tail().await?;
+            }
+            // Three faults have a second variant, which they play in every other round.
+            let delays_writes = (round % 2 == 1 || is_tail_round) && !topics.is_empty();
+            let writes = |turn: usize| Intercept::on(ApiKey::Produce).topic(topics[turn % topics.len()]);
+            // Each round takes another part of the time that the program needs for a burst.
+            let moment = ((round % rounds) as f64 + random.random::<f64>()) / rounds as f64;
+            let trigger = match fault {
+                Fault::Crash(AfterCommit) if delays_writes => {
+                    self.hold_until_commit(writes(round / 2)).await?
+                }
+                Fault::Crash(AfterCommit) => self.aim_at_commit(&mut commit_period).await?,
+                Fault::Crash(BeforeCommit) => {
+                    self.hold(Intercept::on(ApiKey::OffsetCommit), drop_request()).await?
+                }
+                Fault::Crash(BeforeWrite) => self.hold(writes(round / 2), drop_request()).await?,
+                Fault::Crash(AfterWrite) => self.hold(writes(round), drop_response()).await?,
+                Fault::Crash(InTransaction) => {
+                    self.hold(Intercept::on(ApiKey::EndTxn), drop_request()).await?
+                }
+                Fault::Crash(AfterTransaction) => {
+                    self.hold(Intercept::on(ApiKey::EndTxn), drop_response()).await?
+                }
+                // A producer sends within milliseconds. Only if it has to retry does it show whether the shutdown waits for it.
+                Fault::Deploy if delays_writes => {
+                    self.hold(writes(round / 2), InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS))
+                        .await?
+                }
+                _ => self.wait_for_moment(moment).await,
+            };
+            let Some(Trigger { held }) = trigger else { continue };
+            if fault == Fault::Deploy {
+                self.supervisor.begin_downtime("the program gets SIGTERM");
+                let healing = async {
+                    wait_until(RETRY_TIME, || held.is_none()).await;
+                    drop(held);
+                };
+                tokio::join!(self.supervisor.stop(StopSignal::Terminate), healing).0?;
+            } else {
+                if delays_writes && fault == Fault::Crash(BeforeWrite) {
+                    // A program that does not wait for its write needs a moment to respond, or to mark its record as sent.
+                    sleep(STEP_TIME).await;
+                }
+                self.supervisor.begin_downtime("the program is killed");
+                self.supervisor.stop(StopSignal::Kill).await?;
+                drop(held);
+            }
+            self.supervisor.expire_sessions().await?;
+            stops.push(self.describe_stop(fault).await?);
+            self.release(DOWNTIME_SHARE);
+            if !self.restart().await {
+                break;
+            }
+            if self.input.feed().is_some() && round + 1 < rounds {
+                // Otherwise every round would hit the first request after a start, with the same redelivered records.
+                sleep(STEP_TIME).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Intercepts requests, and returns as soon as the first one has arrived. `None` if none has.
+    async fn hold(&self, requests: Intercept, action: InterceptAction) -> anyhow::Result<Option<Trigger>> {
+        let guard = self.cluster.intercept(requests, action)?;
+        Ok(self.provoke(|| is_hit(&guard)).await.then_some(Trigger { held: Some(guard) }))
+    }
+
+    /// Holds the writes, and gives a commit one interval to pass them. A sound program sends none, because it waits for its writes.
+    async fn hold_until_commit(&self, writes: Intercept) -> anyhow::Result<Option<Trigger>> {
+        let held = self.hold(writes, InterceptAction::lose_request()).await?;
+        sleep(STEP_TIME).await;
+        self.wait_for_commit(self.plan.profile.commit_interval.mul_f64(1.5)).await;
+        Ok(held)
+    }
+
+    /// Releases a burst just before the next commit is due, and returns when that commit has been received.
+    ///
+    /// Suppose that a program commits automatically every 20 s, and that a worker needs 1 s for a burst. A burst at any other time would be
+    /// finished at the commit, and the crash would lose nothing. So the first round measures the `period` between two commits.
+    async fn aim_at_commit(&self, period: &mut Option<Duration>) -> anyhow::Result<Option<Trigger>> {
+        // Before the tail, the program has just committed, and gets no input for another commit.
+        if !self.is_at_tail() {
+            self.wait_for_commit(self.plan.request_timeout).await;
+        }
+        let committed_at = Instant::now();
+        if period.is_none() {
+            sleep(STEP_TIME).await;
+            self.wait_for_commit(self.plan.request_timeout).await;
+        }
+        sleep(period.get_or_insert(committed_at.elapsed()).saturating_sub(STEP_TIME)).await;
+        let guard =
+            self.cluster.intercept(Intercept::on(ApiKey::OffsetCommit), InterceptAction::lose_response())?;
+        for _ in 0..AIMED_PORTIONS {
+            self.release_burst(2.0 * BURST_SHARE / f64::from(AIMED_PORTIONS));
+            if self.wait_for_trigger(STEP_TIME / AIMED_PORTIONS, || is_hit(&guard)).await {
+                return Ok(Some(Trigger { held: Some(guard) }));
+            }
+        }
+        Ok(self.provoke(|| is_hit(&guard)).await.then_some(Trigger { held: Some(guard) }))
+    }
+
+    /// Releases a burst, and waits until the program has done about this share of it.
+    async fn wait_for_moment(&self, share: f64) -> Option<Trigger> {
+        let received = || match self.input {
+            Input::Feed(_) => self.cluster.traffic().requests.fetches,
+            _ => self.input.activity(&self.cluster.traffic()),
+        };
+        let before = received();
+        let has_work = self.provoke(|| received() > before).await;
+        // The square favours early moments, because the measured time of a quick program is mostly waiting.
+        sleep(self.plan.profile.work_time.mul_f64(BURST_SHARE * share * share)).await;
+        (has_work && !self.is_done()).then_some(Trigger { held: None })
+    }
+
+    async fn wait_for_commit(&self, limit: Duration) {
+        let before = self.cluster.traffic().requests.commits;
+        wait_until(limit, || self.cluster.traffic().requests.commits > before).await;
+    }
+
+    /// Releases bursts until `condition` is true. They grow, because some programs act only after a number of records.
+    async fn provoke(&self, condition: impl Fn() -> bool) -> bool {
+        for size in [1.0, 4.0] {
+            self.release_burst(BURST_SHARE * size);
+            if self.wait_for_trigger(self.plan.request_timeout / 2, &condition).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn wait_for_trigger(&self, limit: Duration, condition: impl Fn() -> bool) -> bool {
+        let started_at = Instant::now();
+        while !condition() && started_at.elapsed() < limit && !self.is_done() {
+            sleep(TRIGGER_INTERVAL).await;
+        }
+        condition()
+    }
+
+    /// The topics whose writes are disturbed. They take turns, because a program that waits for its first topic may be careless with its
+    /// second one, and would never get there if both were held. Dead letters can always be written.
+    fn output_topics(&self) -> Vec<&String> {
+        let written = &self.plan.profile.usage.written_topics;
+        written
+            .iter()
+            .filter(|topic| written.len() == 1 || !self.setup.guarantee.is_for_dead_letters(topic))
+            .collect()
+    }
+
+    async fn describe_stop(&self, fault: Fault) -> anyhow::Result<String> {
+        let verb = if fault == Fault::Deploy { "Stopped" } else { "Killed" };
+        let groups = self.groups().await?;
+        let offsets = current_offsets(&groups).into_iter();
+        let offsets: Vec<_> = offsets
+            .filter_map(|offset| {
+                Some(format!("{}-{} at {}", offset.topic, offset.partition, offset.committed?))
+            })
+            .collect();
+        Ok(match self.input {
+            Input::Feed(feed) if offsets.is_empty() => {
+                format!("{verb} after {} lines of input.", feed.written())
+            }
+            Input::Feed(feed) => {
+                format!("{verb} after {} lines of input; committed: {}.", feed.written(), offsets.join(", "))
+            }
+            Input::Drive(driver) => format!("{verb} after {} accepted requests.", driver.accepted()),
+            Input::None => {
+                format!("{verb} after {} written batches.", self.cluster.traffic().requests.writes)
+            }
+        })
+    }
+}
+
+fn is_hit(guard: &FaultGuard) -> bool {
+    guard.hits() > Some(0)
+}

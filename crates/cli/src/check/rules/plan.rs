@@ -1,0 +1,124 @@
+//! [`Profile`]: how a program works without faults. It decides which faults apply, how long they wait, and how their input is metered.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use milena_broker::scenario::Scenario;
+
+use crate::args::fault::{CrashPoint, Fault};
+
+/// The shortest wait for a request. Most libraries commit every 5 s.
+const MIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
+/// At its initial rate, the input of a run with faults lasts at least this long.
+const MIN_FEED_TIME: Duration = Duration::from_secs(30);
+/// The same in commit intervals, for a program that rarely commits.
+const FEED_TIME_IN_COMMITS: u32 = 10;
+
+/// The parts of Kafka that a program uses.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Usage {
+    pub(crate) has_group: bool,
+    /// Whether it commits offsets outside of transactions.
+    pub(crate) commits: bool,
+    pub(crate) has_transactions: bool,
+    pub(crate) awaits_acknowledgements: bool,
+    pub(crate) written_topics: BTreeSet<String>,
+    /// One of them to which it writes with acks=0 or acks=1.
+    pub(crate) topic_without_acks_all: Option<String>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Profile {
+    pub(crate) usage: Usage,
+    /// From its start to its first fetch or write.
+    pub(crate) startup_time: Duration,
+    /// The longest time before a change of its result.
+    pub(crate) result_pause: Duration,
+    /// The longest time before an advance of its committed offsets.
+    pub(crate) commit_interval: Duration,
+    /// From the first input to the last change of its result.
+    pub(crate) work_time: Duration,
+    /// The number of input lines that had been fed when its result last changed.
+    pub(crate) productive_lines: usize,
+    pub(crate) commits_reach_end: bool,
+    /// Whether its result has still changed after SIGTERM.
+    pub(crate) flushes_at_shutdown: bool,
+}
+
+/// The circumstances of a check that rule out some faults.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Setting {
+    pub(crate) has_fixed_address: bool,
+    pub(crate) has_sigterm: bool,
+    /// False if only the findings of the brokers can be judged.
+    pub(crate) can_compare: bool,
+}
+
+impl Profile {
+    /// Returns why a fault cannot hurt this program; `None` if it applies.
+    pub(crate) fn reason_to_skip(&self, fault: Fault, setting: Setting) -> Option<&'static str> {
+        use CrashPoint::{
+            AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
+        };
+        use Fault::{Cluster, Crash, Deploy, RefusedWrites};
+
+        let usage = &self.usage;
+        Some(match fault {
+            Crash(_) | Deploy | RefusedWrites if !setting.can_compare => "there is no result to compare",
+            Crash(AfterCommit | BeforeCommit) if !usage.commits => {
+                "the program commits no offsets outside of transactions"
+            }
+            Crash(InTransaction | AfterTransaction) if !usage.has_transactions => {
+                "the program uses no transactions"
+            }
+            Crash(BeforeWrite | AfterWrite)
+            | RefusedWrites
+            | Cluster(Scenario::UnreplicatedLeaderDies | Scenario::LostAcknowledgements)
+                if usage.written_topics.is_empty() =>
+            {
+                "the program writes to no topic"
+            }
+            Cluster(Scenario::LostAcknowledgements) if !usage.awaits_acknowledgements => {
+                "the program writes with acks=0"
+            }
+            Cluster(Scenario::CoordinatorDies) if !usage.commits && !usage.has_transactions => {
+                "the program commits no offsets and uses no transactions"
+            }
+            Cluster(Scenario::Rebalance) if !usage.has_group => "the program is in no consumer group",
+            Cluster(Scenario::DeadBootstrapHost) if setting.has_fixed_address => {
+                "with --port, the program knows only one address"
+            }
+            Deploy if !setting.has_sigterm => "this system has no SIGTERM",
+            _ => return None,
+        })
+    }
+
+    /// How long a fault waits for the next write or commit of a program that has work.
+    pub(crate) fn request_timeout(&self) -> Duration {
+        MIN_REQUEST_TIMEOUT.max(self.commit_interval.max(self.result_pause) * 3)
+    }
+
+    /// The share of the remaining input that is fed in this time.
+    ///
+    /// A fault may take two seconds or two minutes, depending on the client's timeouts. At a constant rate, the input would either run out
+    /// or be too thin to keep work in flight. A share of what remains starts quickly and never runs out: 1,000 lines begin at 33 per
+    /// second, and still arrive at 4 per second after a minute.
+    pub(crate) fn feed_share(&self, time: Duration) -> f64 {
+        time.div_duration_f64(MIN_FEED_TIME.max(self.commit_interval * FEED_TIME_IN_COMMITS))
+    }
+
+    /// A rough time for a run with this fault, for the progress display.
+    pub(crate) fn estimate(&self, fault: Fault) -> Duration {
+        let (starts, commits, seconds) = match fault {
+            Fault::Crash(CrashPoint::AfterCommit) => (5, 10, 2),
+            Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
+            Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
+            Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),
+            Fault::Cluster(_) | Fault::RefusedWrites => (1, 2, 5),
+        };
+        self.startup_time * starts
+            + self.commit_interval * commits
+            + self.work_time
+            + Duration::from_secs(seconds)
+    }
+}

@@ -1,0 +1,91 @@
+//! [`RunResult`]: what a program has produced in one run.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+/// The name of a record's key in a list of ignored fields.
+pub(crate) const KEY_FIELD: &str = "@key";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct RunResult {
+    /// The committed records of each output topic that has any, sorted by partition and offset.
+    pub(crate) topics: BTreeMap<String, Vec<OutputRecord>>,
+    /// The lines of `--observe`, sorted.
+    pub(crate) lines: Vec<String>,
+}
+
+impl RunResult {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.topics.is_empty() && self.lines.is_empty()
+    }
+
+    pub(crate) fn records(&self, topic: &str) -> &[OutputRecord] {
+        self.topics.get(topic).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// A record as text. A key or value with a schema has been decoded to JSON.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct OutputRecord {
+    pub(crate) partition: i32,
+    pub(crate) timestamp: i64,
+    pub(crate) key: Option<String>,
+    pub(crate) value: Option<String>,
+    /// If the value is a JSON object: its innermost fields with their paths, such as `("customer.id", "7")`, sorted.
+    pub(crate) fields: Vec<(String, String)>,
+}
+
+impl OutputRecord {
+    pub(crate) fn new(partition: i32, timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+        let mut fields = Vec::new();
+        if let Ok(Value::Object(object)) = serde_json::from_slice(value.unwrap_or_default()) {
+            for (name, value) in &object {
+                flatten(name, "", value, &mut fields);
+            }
+            fields.sort();
+        }
+        Self { partition, timestamp, key: key.map(to_text), value: value.map(to_text), fields }
+    }
+
+    /// The key and the value, for a report.
+    pub(crate) fn describe(&self) -> String {
+        let value = self.value.as_deref().unwrap_or("null");
+        self.key.as_ref().map_or_else(|| value.to_owned(), |key| format!("{key} => {value}"))
+    }
+}
+
+/// All elements of an array have the same path, so that one name can ignore a field in each of them. Their `indexes` go into the text.
+fn flatten(path: &str, indexes: &str, value: &Value, fields: &mut Vec<(String, String)>) {
+    match value {
+        Value::Object(object) if !object.is_empty() => {
+            for (name, value) in object {
+                flatten(&format!("{path}.{name}"), indexes, value, fields);
+            }
+        }
+        Value::Array(array) if !array.is_empty() => {
+            for (index, value) in array.iter().enumerate() {
+                flatten(path, &format!("{indexes}[{index}]"), value, fields);
+            }
+        }
+        _ => fields.push((path.to_owned(), format!("{indexes}{value}"))),
+    }
+}
+
+/// Escapes binary data. Replacing its invalid bytes would make different values equal.
+pub(crate) fn to_text(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => text.to_owned(),
+        _ => bytes.escape_ascii().to_string(),
+    }
+}
+
+/// Whether Kafka Streams keeps this topic for itself. Its `application.id` is the id of its group, and the prefix of such topics.
+pub(crate) fn is_streams_topic(topic: &str, groups: &[String]) -> bool {
+    const SUFFIXES: [&str; 4] =
+        ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+    let mut names = groups.iter().filter_map(|group| topic.strip_prefix(group.as_str()));
+    names.any(|name| {
+        name.starts_with("-KTABLE-FK-JOIN-") || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+    })
+}
