@@ -1,0 +1,228 @@
+#!/usr/bin/env python3
+"""Tests `milena check` with real services (Unix).
+
+  collection  No sound service may get exit code 1, no faulty one 0, and at most one check in ten may be undecided.
+  repeat      Each faulty service must fail with the fault that is meant for it, and the command that the report prints must fail
+              again at least four times in five.
+  frameworks  Prints the results for docs/frameworks.md.
+
+target/check keeps the libraries, and the report and the logs of each check. MILENA and BILLING can name the command and the example
+`billing`, which are otherwise built. Needs pip, sqlite3, Java with Maven, Go, and node with npm.
+"""
+
+import argparse
+import dataclasses
+import functools
+import json
+import os
+import random
+import shutil
+import socket
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+REPOSITORY = HERE.parents[1]
+WORK = REPOSITORY / "target/check"
+PYTHON_LIBRARIES = {
+    "confluent-kafka": "confluent-kafka==2.16.2", "faststream": "faststream[kafka]==0.7.8", "quix": "quixstreams==3.28.1",
+    "faust": "faust-streaming==0.15.3 aiokafka==0.14.0",
+}
+
+FEED = ["--feed", "orders=orders.jsonl"]
+RESET = [*FEED, "--reset", "rm -f shop.db shop.db-journal"]
+OBSERVE = [*RESET, "--observe", 'sqlite3 shop.db "select * from result"']
+DRIVE = ["--drive", f"{sys.executable} {HERE}/services/post_orders.py"]
+EXACTLY_ONCE = [*FEED, "--exactly-once"]
+
+
+@dataclasses.dataclass
+class Service:
+    name: str
+    options: list
+    library: str
+    arguments: list
+    # For a faulty service: the run that must fail.
+    fault: str = ""
+    orders: int = 1000
+
+
+def sound(name, options=FEED):
+    return Service(name, options, "confluent-kafka", [HERE / "services/sound.py", name])
+
+
+def faulty(name, fault, options=FEED):
+    return Service(name, options, "confluent-kafka", [HERE / "services/faulty.py", name], fault)
+
+
+def framework(library, *arguments):
+    name = f"{library}-changed" if "changed" in arguments else library
+    # Most of these services send one request for each record, and some libraries do not create topics.
+    return Service(name, [*FEED, "--topic", "invoices"], library, list(arguments), orders=300)
+
+
+COLLECTION = [
+    Service("streams-word-count", EXACTLY_ONCE, "streams", ["word-count", "exactly-once"]),
+    Service("streams-exactly-once", EXACTLY_ONCE, "streams", ["exactly-once"]),
+    sound("default-timeouts"),
+    sound("commits-each-batch"),
+    sound("filters"),
+    sound("adds-time-and-id"),
+    sound("announces-customers"),
+    sound("splits-words"),
+    sound("deduplicates", RESET),
+    sound("exits-after-refused-commit"),
+    sound("listens-on-a-port"),
+    sound("only-knows-localhost", [*FEED, "--port", "9092"]),
+    sound("upserts", OBSERVE),
+    sound("offsets-in-database", OBSERVE),
+    sound("outbox", RESET),
+    sound("writes-dead-letters", [*FEED, "--dead-letter-topic", "dead-letters"]),
+    sound("buffers"),
+    sound("gateway", DRIVE),
+    faulty("auto-commits-async-work", "crash-after-commit", OBSERVE),
+    faulty("leaves-a-lock-file", "crash-after-fetch"),
+    faulty("commits-before-database", "crash-after-commit", OBSERVE),
+    faulty("commits-before-overwriting", "crash-after-commit", OBSERVE),
+    faulty("audits-with-acks-1", "unreplicated-leader-dies", [*FEED, "--topic", "audit:1"]),
+    faulty("inserts-without-key", "crash-before-commit", OBSERVE),
+    faulty("commits-buffer-at-sigterm", "deploy"),
+    faulty("responds-before-ack", "crash-before-write", DRIVE),
+    faulty("ignores-delivery-errors", "refused-writes"),
+    faulty("no-retries", "outage"),
+    faulty("exceeds-poll-interval", "reference"),
+    faulty("commits-after-transaction", "crash-after-transaction", EXACTLY_ONCE),
+    faulty("acks-1", "unreplicated-leader-dies"),
+    faulty("commits-before-producing", "crash-after-commit"),
+    faulty("commits-without-flush", "crash-after-commit"),
+    faulty("counts-in-memory", "crash-after-commit"),
+    faulty("adds-up-redeliveries", "crash-before-commit", OBSERVE),
+    faulty("marks-before-sending", "crash-before-write", RESET),
+    faulty("new-group-at-each-start", "crash-after-fetch"),
+    faulty("hangs-after-a-timeout", "outage"),
+]
+FRAMEWORKS = [
+    framework("streams"),
+    framework("quix"),
+    framework("kafkajs"),
+    framework("milena", "commit=processor"),
+    *(framework(name, *change) for name in ["faststream", "faust", "kafka-go", "franz-go"] for change in [[], ["changed"]]),
+]
+
+
+def execute(*command, **options):
+    subprocess.run(command, check=True, stdin=subprocess.DEVNULL, **options)
+
+
+@functools.cache
+def cargo_build(variable, path, *arguments):
+    if variable not in os.environ:
+        execute("cargo", "build", "--quiet", *arguments, cwd=REPOSITORY)
+    return Path(os.environ.get(variable, REPOSITORY / "target/debug" / path)).resolve()
+
+
+def milena():
+    return cargo_build("MILENA", "milena", "-p", "milena-cli")
+
+
+@functools.cache
+def install(library):
+    """Returns the command and the variables that start a service on this library."""
+    home, sources = WORK / "libraries" / library, HERE / "frameworks"
+    if library in PYTHON_LIBRARIES:
+        if not home.exists():
+            execute(sys.executable, "-m", "pip", "install", "--quiet", "--target", home, *PYTHON_LIBRARIES[library].split())
+        variables = {"PYTHONPATH": home, "PYTHONPYCACHEPREFIX": WORK / "pycache", "PYTHONDONTWRITEBYTECODE": ""}
+        return [sys.executable, "-S", *sources.glob(f"copy_{library}.py")], variables
+    if library == "streams":
+        main = "StreamsService"
+        if not home.exists():
+            execute("mvn", "-q", "-B", f"-P{library}", f"-DoutputDirectory={home}", "dependency:copy-dependencies", cwd=HERE.parent / "frameworks")
+        execute("javac", "-proc:none", "-cp", f"{home}/*", "-d", home, sources / f"{main}.java")
+        options = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir={dir}", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+        return ["java", *options, "-cp", f"{home}:{home}/*", main], {}
+    if library == "kafkajs":
+        if not home.exists():
+            shutil.copytree(HERE.parent / "clients/kafkajs", home)
+            execute("npm", "ci", "--silent", cwd=home)
+        return ["node", sources / "copy_kafkajs.js"], {"NODE_PATH": home / "node_modules"}
+    if library == "milena":
+        return [cargo_build("BILLING", "examples/billing", "-p", "milena", "--example", "billing")], {}
+    execute("go", "build", "-buildvcs=false", "-o", home, f"./{library}", cwd=sources)
+    return [home], {}
+
+
+def orders(count):
+    choose, words = random.Random(1), "red green blue small large old new chair table lamp".split()
+    for number in range(count):
+        order = {"id": number, "customer": f"customer-{choose.randrange(40)}", "amount": choose.randint(1, 100)}
+        yield json.dumps({**order, "words": " ".join(choose.sample(words, 2))}) + "\n"
+
+
+def free_port():
+    """A port below the ephemeral ones, which other connections could take while the service is down."""
+    while True:
+        with socket.socket() as probe:
+            port = random.randrange(10000, 30000)
+            if probe.connect_ex(("127.0.0.1", port)):
+                return port
+
+
+def run_in(directory, service, command):
+    """Runs a check in a new directory, and returns its exit code."""
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(parents=True)
+    (directory / "orders.jsonl").write_text("".join(orders(service.orders)))
+    variables = {**os.environ, **install(service.library)[1], "DATABASE": "shop.db", "PORT": str(free_port())}
+    with open(directory / "report.txt", "w") as report:
+        return subprocess.run(command, cwd=directory, env=variables, stdout=report, stderr=report).returncode
+
+
+def check(service, args):
+    """Returns the exit code of the service's check, and whether that check did what it must."""
+    directory, started_at = WORK / (args.label or args.task) / service.name, time.monotonic()
+    options = [*service.options, *args.option, "--json", "report.json", "--logs", "logs"]
+    if (args.aimed or args.task == "repeat") and service.fault not in ["", "reference"]:
+        options += ["--scenario", service.fault]
+    code = run_in(directory, service, [milena(), "check", *options, "--", *install(service.library)[0], *service.arguments])
+    runs = json.loads((directory / "report.json").read_text())["runs"] if code in [0, 1, 3] else []
+    results = [f"{run['scenario']} {run['verdict']} ({run['missing']} missing)" for run in runs if run["verdict"] != "passed"]
+    is_right = code in [3, 1 if service.fault else 0] or (args.task == "frameworks" and code == 1)
+    if args.task == "repeat":
+        commands = [run["repeat"] for run in runs if run["verdict"] == "failed"][:1] * 5
+        codes = [run_in(directory / str(number), service, ["sh", "-c", command]) for number, command in enumerate(commands)]
+        results.append(f"failed again {codes.count(1)} times in 5")
+        is_right = codes.count(1) >= 4
+    seconds = time.monotonic() - started_at
+    print(f"{service.name:28} exit {code} {'' if is_right else 'WRONG':5} {seconds:4.0f} s  {', '.join(results)}", flush=True)
+    return code, is_right
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("task", choices=["collection", "repeat", "frameworks"])
+    parser.add_argument("names", nargs="*", help="only these services")
+    parser.add_argument("--jobs", type=int, default=12, help="the number of checks that run side by side")
+    parser.add_argument("--aimed", action="store_true", help="play only the fault that is meant for a faulty service")
+    parser.add_argument("--label", help="the folder of the reports in target/check")
+    parser.add_argument("--option", action="append", default=[], help="for each check, such as --option=--scenario=outage")
+    args = parser.parse_args()
+    known = {"collection": COLLECTION, "repeat": [service for service in COLLECTION if service.fault], "frameworks": FRAMEWORKS}[args.task]
+    if unknown := set(args.names) - {service.name for service in known}:
+        parser.error(f"unknown services: {', '.join(unknown)}")
+    services = [service for service in known if service.name in args.names or not args.names]
+    milena()
+    for service in services:
+        install(service.library)
+    with ThreadPoolExecutor(args.jobs) as pool:
+        results = list(pool.map(lambda service: check(service, args), services))
+    wrong, undecided = sum(not is_right for _, is_right in results), sum(code == 3 for code, _ in results)
+    print(f"{len(results)} checks: {wrong} wrong, {undecided} undecided")
+    sys.exit(wrong > 0 or undecided * 10 > len(results))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,195 @@
+"""Services with one everyday mistake each. The argument names one; ../run.py has the fault that must find the mistake."""
+
+import collections
+import os
+import queue
+import threading
+import time
+import uuid
+
+from shop import Writer, batches, commit, crash, database, main, order, polls, serve, stopping, subscribe, transform
+
+
+def commits_before_database():
+    consumer, db = subscribe(), database("result (id primary key, amount)")
+    for batch in batches(consumer):
+        commit(consumer)
+        with db:
+            db.executemany("replace into result values (:id, :amount)", map(order, batch))
+
+
+def commits_before_overwriting():
+    """Keeps only the last order of each partition and customer, so a later order hides a lost one."""
+    consumer, db = subscribe(), database("result (number, customer, id, primary key (number, customer))")
+    for batch in batches(consumer):
+        commit(consumer)
+        with db:
+            db.executemany("replace into result values (:number, :customer, :id)", [{**order(record), "number": record.partition()} for record in batch])
+
+
+def audits_with_acks_1():
+    consumer, writer, audit = subscribe(), Writer(), Writer({"enable.idempotence": False, "acks": 1})
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.flush()
+        for record in batch:
+            audit.send(record.key(), "billed", "audit")
+        audit.flush()
+        commit(consumer)
+
+
+def inserts_without_key():
+    consumer, db = subscribe(), database("result (id, amount)")
+    for batch in batches(consumer):
+        with db:
+            db.executemany("insert into result values (:id, :amount)", map(order, batch))
+        commit(consumer)
+
+
+def auto_commits_async_work():
+    """Commits every 20 s what it has polled, while a thread still works on it. Its shutdown is careful."""
+    waiting = queue.Queue()
+
+    def work():
+        db = database("result (id primary key, amount)")
+        while True:
+            record = waiting.get()
+            time.sleep(0.005)
+            with db:
+                db.execute("replace into result values (:id, :amount)", order(record))
+            waiting.task_done()
+
+    threading.Thread(target=work, daemon=True).start()
+    for batch in batches(subscribe({"enable.auto.commit": True, "auto.commit.interval.ms": 20000})):
+        for record in batch:
+            waiting.put(record)
+    waiting.join()
+
+
+def commits_buffer_at_sigterm():
+    consumer, writer, buffer, flushed_at = subscribe(), Writer(), [], time.monotonic()
+    for batch in polls(consumer):
+        buffer += batch
+        if stopping.is_set():
+            commit(consumer)
+        elif buffer and time.monotonic() - flushed_at > 1:
+            writer.copy(buffer)
+            writer.flush()
+            commit(consumer)
+            buffer, flushed_at = [], time.monotonic()
+
+
+def responds_before_ack():
+    writer = Writer()
+    serve(lambda body: writer.send(body, body))
+    stopping.wait()
+
+
+def ignores_delivery_errors(settings=None):
+    consumer, writer = subscribe(), Writer({"enable.idempotence": False, **(settings or {})})
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.producer.flush()
+        commit(consumer)
+
+
+def no_retries():
+    ignores_delivery_errors({"retries": 0})
+
+
+def exceeds_poll_interval():
+    """Keeps up with a steady feed, but needs 8 s for a backlog of 1,000 records."""
+    consumer, writer = subscribe({"max.poll.interval.ms": 6000, "session.timeout.ms": 6000}), Writer()
+    for batch in batches(consumer, 1000):
+        batch += [record for record in consumer.consume(1000, 0.5) if not record.error()]
+        time.sleep(0.008 * len(batch))
+        writer.copy(batch)
+        writer.flush()
+        commit(consumer)
+
+
+def commits_after_transaction():
+    consumer, writer = subscribe(), Writer({"transactional.id": "billing"})
+    writer.producer.init_transactions()
+    for batch in batches(consumer):
+        writer.producer.begin_transaction()
+        writer.copy(batch)
+        writer.producer.commit_transaction()
+        commit(consumer)
+
+
+def acks_1():
+    transform(producer_settings={"enable.idempotence": False, "acks": 1})
+
+
+def commits_before_producing():
+    consumer, writer = subscribe(), Writer()
+    for batch in batches(consumer):
+        commit(consumer)
+        writer.copy(batch)
+        writer.flush()
+
+
+def commits_without_flush():
+    consumer, writer = subscribe(), Writer()
+    for batch in batches(consumer):
+        writer.copy(batch)
+        commit(consumer)
+    writer.flush()
+
+
+def counts_in_memory():
+    totals = collections.Counter()
+
+    def add(record):
+        customer = order(record)["customer"]
+        totals[customer] += order(record)["amount"]
+        yield customer, str(totals[customer])
+
+    transform(add)
+
+
+def adds_up_redeliveries():
+    consumer, db = subscribe(), database("result (customer primary key, total)")
+    for batch in batches(consumer):
+        with db:
+            db.executemany("insert into result values (:customer, :amount) on conflict do update set total = total + :amount", map(order, batch))
+        commit(consumer)
+
+
+def marks_before_sending():
+    consumer, writer, db = subscribe(), Writer(), database("sent (id primary key)")
+    for batch in batches(consumer):
+        with db:
+            new = [record for record in batch if db.execute("insert or ignore into sent values (:id)", order(record)).rowcount]
+        writer.copy(new)
+        writer.flush()
+        commit(consumer)
+
+
+def new_group_at_each_start():
+    transform(consumer_settings={"group.id": str(uuid.uuid4()), "auto.offset.reset": "latest"})
+
+
+def leaves_a_lock_file():
+    lock = os.path.join(os.environ["MILENA_RUN_DIR"], "lock")
+    if os.path.exists(lock):
+        crash("another instance is running")
+    os.mkdir(lock)
+    transform()
+    os.rmdir(lock)
+
+
+def hangs_after_a_timeout():
+    """Its loop ends after a failed write, but the process stays alive, and its consumer goes on fetching."""
+    consumer, writer = subscribe(), Writer({"message.timeout.ms": 5000})
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.producer.flush()
+        if writer.failed:
+            stopping.wait()
+        else:
+            commit(consumer)
+
+
+main(globals())

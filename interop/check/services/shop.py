@@ -1,0 +1,112 @@
+"""What the services of the collection share. An order is JSON with an id, a customer, an amount and some words."""
+
+import http.server
+import json
+import os
+import signal
+import sqlite3
+import sys
+import threading
+
+from confluent_kafka import Consumer, KafkaException, Producer
+
+BOOTSTRAP = {"bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "localhost:9092")}
+SETTINGS = {**BOOTSTRAP, "socket.timeout.ms": 5000}
+stopping = threading.Event()
+
+
+def main(services):
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    services[sys.argv[1].replace("-", "_")]()
+
+
+def subscribe(settings=None, **callbacks):
+    defaults = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer({**SETTINGS, **defaults, **(settings or {})})
+    consumer.subscribe(["orders"], **callbacks)
+    return consumer
+
+
+def polls(consumer, size=100):
+    """Yields the records of each poll, even if there are none. Closes the consumer after SIGTERM."""
+    while not stopping.is_set():
+        yield [record for record in consumer.consume(size, 0.1) if not record.error()]
+    consumer.close()
+
+
+def batches(consumer, size=100):
+    return filter(None, polls(consumer, size))
+
+
+def commit(consumer):
+    """A commit can be refused in a rebalance. Its records are then redelivered."""
+    try:
+        consumer.commit(asynchronous=False)
+    except KafkaException as error:
+        print("the commit failed:", error, flush=True)
+
+
+def crash(reason):
+    """Exits without closing any client, so that nothing more is committed."""
+    print(reason, flush=True)
+    os._exit(1)
+
+
+def order(record):
+    return json.loads(record.value())
+
+
+class Writer:
+    """A producer that remembers the records that it could not deliver."""
+
+    def __init__(self, settings=None):
+        self.producer = Producer({**SETTINGS, "enable.idempotence": True, **(settings or {})})
+        self.failed = []
+
+    def send(self, key, value, topic="invoices"):
+        self.producer.produce(topic, value, key, on_delivery=lambda error, _: error and self.failed.append((key, value, error)))
+
+    def copy(self, records):
+        for record in records:
+            self.send(record.key(), record.value())
+
+    def flush(self):
+        self.producer.flush()
+        if self.failed:
+            crash(f"a write failed: {self.failed[0]}")
+
+
+def transform(outputs=lambda record: [(record.key(), record.value())], consumer_settings=None, producer_settings=None):
+    """The at-least-once loop: writes the outputs of a batch, waits for them, and commits."""
+    consumer, writer = subscribe(consumer_settings), Writer(producer_settings)
+    for batch in batches(consumer):
+        for record in batch:
+            for key, value in outputs(record):
+                writer.send(key, value)
+        writer.flush()
+        commit(consumer)
+
+
+def database(*tables):
+    connection = sqlite3.connect(os.environ["DATABASE"], timeout=60)
+    # The check kills the process and not the machine, so the page cache is durable enough.
+    connection.execute("pragma synchronous = off")
+    for table in tables:
+        connection.execute(f"create table if not exists {table}")
+    return connection
+
+
+def serve(accept):
+    """Listens on a fixed port, and responds with 200 when `accept` has returned."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            accept(self.rfile.read(int(self.headers["content-length"])))
+            self.send_response(200)
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    server = http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
