@@ -93,6 +93,8 @@ impl Setup {
             move |config| {
                 config.log.min_insync_replicas = 2;
                 config.num_partitions = BROKERS.into();
+                // A new controller moves leaders back to their preferred replicas after 5 s, which would be a second fault in the run.
+                config.auto_leader_rebalance = false;
                 for setting in &settings {
                     // The settings were checked before the first run.
                     let _ = config.set(&setting.key, &setting.value);
