@@ -18,7 +18,7 @@ use super::rules::plan::{Profile, Setting};
 use super::rules::reference::Reference;
 use super::rules::result::RunResult;
 use super::rules::verdict::CheckVerdict::{Failed, Passed, Undecided};
-use super::rules::verdict::{Judgement, judge};
+use super::rules::verdict::{Judgement, RunFacts, judge};
 use super::run::{FinishedRun, RunKind, RunPlan, execute};
 use super::setup::Setup;
 use crate::args::fault::Fault;
@@ -179,6 +179,14 @@ impl Checker {
         }
         let is_proven_by_brokers =
             run.report.findings.iter().any(|finding| self.setup.guarantee.is_broken_by(finding));
+        let without_hang = RunFacts { before_restart: None, ..run.facts.clone() };
+        let is_cured_hang = outcome.judgement.verdict == Failed
+            && run.facts.before_restart.is_some()
+            && !is_proven_by_brokers
+            && judge(&without_hang, &run.difference, &self.setup.guarantee).verdict != Failed;
+        if is_cured_hang {
+            return self.confirm_hang(&plan, outcome).await;
+        }
         let differs =
             plan.reference.is_some() && run.difference.sources.iter().any(|source| !source.is_empty());
         if outcome.judgement.verdict != Failed
@@ -202,6 +210,25 @@ impl Checker {
                     format!("After one more run without faults, the reference is: {reference}."),
                 );
             }
+        }
+        Ok(())
+    }
+
+    /// A hang that a restart cures leaves no wrong result to look at. Its only proof is that the same fault causes it again.
+    async fn confirm_hang(&self, plan: &RunPlan, outcome: &mut RunOutcome) -> anyhow::Result<()> {
+        let mut second = RunOutcome::default();
+        let run = self.run(plan, &mut second).await?;
+        self.judge(&run, &mut second);
+        if second.judgement.verdict != Failed {
+            outcome.judgement.verdict = Undecided;
+            outcome
+                .judgement
+                .facts
+                .push("The hang did not recur when the fault was played again.".to_owned());
+            outcome
+                .judgement
+                .advice
+                .push("It may be a rare race, in the program or in its client library.".to_owned());
         }
         Ok(())
     }
