@@ -234,7 +234,8 @@ impl ScenarioRunner<'_> {
         let work = self.wait_for_any_work().await?;
         // The input is away too. So a program that writes only what it reads must have a write in flight, or none of its writes fails.
         let mut held = None;
-        if work.iter().any(is_write) {
+        // Earlier writes count too: a busy program may only have fetched since the scenario began.
+        if self.status().work.iter().any(is_write) {
             let fault =
                 self.cluster.intercept(Intercept::on(ApiKey::Produce), InterceptAction::lose_request())?;
             self.wait_for_need(|_| fault.hits() > Some(0)).await;
