@@ -58,7 +58,11 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
 /// Lets the processors idle for longer than offsets are kept, and then restarts them. Their offsets must still exist (transactions_82).
 pub(crate) async fn pass_quiet_night(sim: &Sim) {
     let Some(plan) = sim.plan.transactions.as_ref().filter(|plan| plan.has_quiet_night) else { return };
-    let renews = |plan: &ProgramPlan| !plan.is_extreme() && !processor::sends_offsets_by_hand(sim, plan);
+    let renews = |plan: &ProgramPlan| {
+        // A renewal is a transaction, so it needs a timeout that allows a few round trips.
+        let has_time = plan.producer.number("transaction.timeout.ms").is_none_or(|timeout| timeout >= 1_000);
+        has_time && !plan.is_extreme() && !processor::sends_offsets_by_hand(sim, plan)
+    };
     if !plan.processors.iter().all(renews) || !wait_for_end(sim).await {
         return;
     }
