@@ -14,11 +14,11 @@ pub(super) struct Symptom {
     pub(super) severity: Severity,
     pub(super) code: FindingCode,
     pub(super) scope: Scope,
-    /// The address or partition. With `code`, it identifies the symptom in a second look.
+    /// The address or partition. With `code`, it identifies the symptom in a second round.
     pub(super) item: String,
     /// Added to the item in the summary.
     pub(super) detail: String,
-    /// Whether it is certain after one look.
+    /// Whether it is certain after one round.
     pub(super) is_final: bool,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Scope {
     /// Addresses that are only in bootstrap.servers.
     Bootstrap,
     /// Addresses that are only in the metadata.
-    Advertised,
+    AdvertisedAddresses,
     BootstrapAndAdvertised,
     /// The broker with this description.
     Broker(String),

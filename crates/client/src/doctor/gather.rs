@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::observation::{Address, BrokerView, Look, Setup, Visit};
+use super::observation::{Address, BrokerView, ProbeRound, Setup, Visit};
 use super::probe::{Limits, Probe, ProbeError};
 use super::report::{FailureKind, Step, StepFailure, StepKind};
 use super::requests;
@@ -20,7 +20,7 @@ use crate::machine::Machine;
 use crate::security::Security;
 use crate::transport::{Connector, TcpConnector};
 
-/// The limit for the names, and for the connections, of one look. A name needs a thread, and a connection a descriptor.
+/// The limit for the names, and for the connections, of one round. A name needs a thread, and a connection a descriptor.
 pub(super) const ADDRESSES_MAX: usize = 400;
 
 /// The names and sockets of the machine. Tests replace them.
@@ -42,7 +42,7 @@ pub(super) struct Gatherer<N> {
     pub(super) limits: Limits,
 }
 
-/// The result of a task of a look.
+/// The result of a task of a round.
 enum Progress {
     Resolved(Address, Step, Vec<SocketAddr>),
     Visited(Box<Visit>),
@@ -55,8 +55,8 @@ type ViewSender = mpsc::UnboundedSender<(Address, Arc<BrokerView>)>;
 
 impl<N: Network> Gatherer<N> {
     /// Visits the bootstrap addresses, and each advertised address as soon as a broker names it. Does not repeat the visits in `kept`.
-    pub(super) async fn look(self: &Arc<Self>, kept: Vec<Visit>) -> Look {
-        let mut look = Look { visits: kept, omitted: Vec::new() };
+    pub(super) async fn probe_all(self: &Arc<Self>, kept: Vec<Visit>) -> ProbeRound {
+        let mut round = ProbeRound { visits: kept, omitted: Vec::new() };
         let (mut tasks, asked) = (JoinSet::new(), AskedClusters::default());
         // The known addresses, with the brokers that should be there.
         let mut known: BTreeMap<Address, BTreeSet<NodeId>> = BTreeMap::new();
@@ -65,11 +65,11 @@ impl<N: Network> Gatherer<N> {
         let (sender, mut views): (ViewSender, _) = mpsc::unbounded_channel();
         loop {
             for (address, id) in new.drain(..) {
-                if !known.contains_key(&address) && !look.has_visit(&address, None) {
+                if !known.contains_key(&address) && !round.has_visit(&address, None) {
                     if known.len() < ADDRESSES_MAX {
                         tasks.spawn(Arc::clone(self).resolve(address.clone()));
                     } else {
-                        look.omitted.push(address.clone());
+                        round.omitted.push(address.clone());
                     }
                 }
                 known.entry(address).or_default().extend(id);
@@ -89,15 +89,15 @@ impl<N: Network> Gatherer<N> {
                 progress = tasks.join_next() => progress,
             };
             match progress {
-                None => return look,
+                None => return round,
                 Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
                 Some(Ok(Progress::Resolved(address, step, targets))) => {
                     for target in targets {
                         if connections == ADDRESSES_MAX {
-                            look.omitted.push(address);
+                            round.omitted.push(address);
                             break;
                         }
-                        if !look.has_visit(&address, Some(target.ip())) {
+                        if !round.has_visit(&address, Some(target.ip())) {
                             connections += 1;
                             let visit =
                                 Visit { steps: vec![step], ..Visit::new(address.clone(), Some(target.ip())) };
@@ -109,12 +109,12 @@ impl<N: Network> Gatherer<N> {
                 }
                 Some(Ok(Progress::Visited(mut visit))) => {
                     if let Some(view) = &mut visit.view {
-                        let mut earlier = look.visits.iter().filter_map(|visit| visit.view.as_ref());
+                        let mut earlier = round.visits.iter().filter_map(|visit| visit.view.as_ref());
                         if let Some(same) = earlier.find(|earlier| **earlier == *view) {
                             *view = Arc::clone(same);
                         }
                     }
-                    look.visits.push(*visit);
+                    round.visits.push(*visit);
                 }
             }
         }
@@ -159,7 +159,7 @@ impl<N: Network> Gatherer<N> {
             Err(error) => visit.failure = error.into_failure(),
             Ok(view) => {
                 let view = Arc::new(view);
-                // Ignore the error: the look has been dropped.
+                // Ignore the error: the round has been dropped.
                 let _ = sender.send((visit.address.clone(), Arc::clone(&view)));
                 let here = view.brokers.iter().filter(|(_, broker)| broker.address == visit.address);
                 ids.extend(here.map(|(id, _)| *id));

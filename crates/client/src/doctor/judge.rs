@@ -1,30 +1,30 @@
-//! Makes a report of one or two looks. It is pure.
+//! Makes a report of one or two rounds. It is pure.
 //!
 //! Brokers learn of each change at slightly different times, and a partition has no leader for a moment in each election. So such a
-//! fault counts only if a second look finds exactly the same. If a slow broker leaves no time for that, the first look counts, except
+//! fault counts only if a second round finds exactly the same. If a slow broker leaves no time for that, the first round counts, except
 //! for differences between brokers: their responses were seconds apart.
 
 use std::collections::BTreeSet;
 
+use super::diagnosis::{AdvertisedAddresses, Diagnosis};
 use super::findings::{Symptom, findings, listing};
-use super::observation::{Look, Setup};
+use super::observation::{ProbeRound, Setup};
 use super::report::{FindingCode, Report, Severity, SkippedCheck};
-use super::survey::{Advertised, Survey};
 
 fn may_pass(symptom: &Symptom) -> bool {
     symptom.severity == Severity::Fault && !symptom.is_final
 }
 
-pub(super) fn needs_second_look(setup: &Setup, first: &Look) -> bool {
-    Survey::new(setup, first, &Advertised::new()).symptoms.iter().any(may_pass)
+pub(super) fn needs_second_round(setup: &Setup, first: &ProbeRound) -> bool {
+    Diagnosis::new(setup, first, &AdvertisedAddresses::new()).symptoms.iter().any(may_pass)
 }
 
-pub(super) fn judge(setup: &Setup, first: &Look, second: Option<&Look>) -> Report {
-    // A second look that the deadline has cut cannot show that a fault has passed.
-    let unfinished = |look: &Look| look.visits.iter().filter(|visit| visit.is_unfinished()).count();
+pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRound>) -> Report {
+    // A second round that the deadline has cut cannot show that a fault has passed.
+    let unfinished = |round: &ProbeRound| round.visits.iter().filter(|visit| visit.is_unfinished()).count();
     let second = second.filter(|second| unfinished(second) <= unfinished(first));
-    let first = Survey::new(setup, first, &Advertised::new());
-    let second = second.map(|second| Survey::new(setup, second, &first.advertised));
+    let first = Diagnosis::new(setup, first, &AdvertisedAddresses::new());
+    let second = second.map(|second| Diagnosis::new(setup, second, &first.advertised));
     let (last, earlier) = second.as_ref().map_or((&first, &[][..]), |second| (second, &first.symptoms[..]));
     let earlier = BTreeSet::from_iter(earlier.iter().map(|symptom| (symptom.code, &symptom.item)));
     let (certain, unconfirmed): (Vec<&Symptom>, Vec<&Symptom>) = last.symptoms.iter().partition(|symptom| {

@@ -12,9 +12,10 @@
 //! # }
 //! ```
 
-// `gather.rs` visits the addresses, each with a `Probe`, and returns a `Look` of plain data. The pure `judge.rs` makes the report: a
-// `Survey` finds the symptoms of a look, and `findings.rs` has their texts.
+// `gather.rs` visits the addresses, each with a `Probe`, and returns a `ProbeRound` of plain data. The pure `judge.rs` makes the report: a
+// `Diagnosis` finds the symptoms of a round, and `findings.rs` has their texts.
 
+mod diagnosis;
 mod findings;
 mod gather;
 mod judge;
@@ -22,7 +23,6 @@ mod observation;
 mod probe;
 mod report;
 mod requests;
-mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -48,7 +48,7 @@ use crate::transport::ChannelBuilder;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer timeouts would be beyond the range of the timer.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
-/// The pause before the second look. Brokers normally learn of a change within milliseconds.
+/// The pause before the second round. Brokers normally learn of a change within milliseconds.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Checks each address of a cluster, the metadata of each broker, the partitions, the certificates and the user's rights.
@@ -164,14 +164,14 @@ impl Doctor {
         let tenth = self.timeout / 10;
         let limits = Limits { step_timeout: 4 * tenth, deadline: started_at + 9 * tenth };
         let gatherer = Arc::new(Gatherer { config, network, security, setup, limits });
-        let (first, mut second) = (gatherer.look(Vec::new()).await, None);
+        let (first, mut second) = (gatherer.probe_all(Vec::new()).await, None);
         let pause = PAUSE_MAX.min(2 * tenth);
-        if judge::needs_second_look(&gatherer.setup, &first)
+        if judge::needs_second_round(&gatherer.setup, &first)
             && Instant::now() + pause + tenth / 2 < limits.deadline
         {
             sleep(pause).await;
             let kept = first.visits.iter().filter(|visit| visit.has_final_failure());
-            second = Some(gatherer.look(kept.cloned().collect()).await);
+            second = Some(gatherer.probe_all(kept.cloned().collect()).await);
         }
         Ok(judge::judge(&gatherer.setup, &first, second.as_ref()))
     }

@@ -31,7 +31,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// The facts that are the same for each [`Look`].
+/// The facts that are the same for each [`ProbeRound`].
 #[derive(Debug, Default)]
 pub(super) struct Setup {
     /// Without duplicates.
@@ -45,13 +45,13 @@ pub(super) struct Setup {
 
 /// One round over all addresses.
 #[derive(Debug, Default)]
-pub(super) struct Look {
+pub(super) struct ProbeRound {
     pub(super) visits: Vec<Visit>,
     /// The addresses that were left out, because there are too many.
     pub(super) omitted: Vec<Address>,
 }
 
-impl Look {
+impl ProbeRound {
     pub(super) fn has_visit(&self, address: &Address, ip: Option<IpAddr>) -> bool {
         self.visits.iter().any(|visit| visit.address == *address && visit.ip == ip)
     }
@@ -92,7 +92,7 @@ impl Visit {
         self.view.is_none() && self.failure.is_none()
     }
 
-    /// Whether the failure needs no second look. A silence has lasted already, and a second wrong password could lock the account.
+    /// Whether the failure needs no second round. A silence has lasted already, and a second wrong password could lock the account.
     pub(super) fn has_final_failure(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind != FailureKind::Refused)
     }

@@ -9,9 +9,9 @@ use tokio::io::DuplexStream;
 
 use super::FindingCode as Code;
 use super::gather::ADDRESSES_MAX;
-use super::judge::{judge, needs_second_look};
+use super::judge::{judge, needs_second_round};
 use super::observation::{
-    BrokerEntry, BrokerView, ClusterDetails, Look, PartitionEntry, TopicAccess, TopicEntry, Visit,
+    BrokerEntry, BrokerView, ClusterDetails, PartitionEntry, ProbeRound, TopicAccess, TopicEntry, Visit,
 };
 use super::*;
 use crate::transport::Connector;
@@ -22,10 +22,10 @@ fn address(id: i32) -> Address {
     Address::new(&format!("b{id}"), 9092)
 }
 
-/// What one look finds.
+/// What one round finds.
 struct Case {
     setup: Setup,
-    look: Look,
+    round: ProbeRound,
 }
 
 impl Case {
@@ -60,7 +60,7 @@ impl Case {
             started_at: 1_000 * DAY,
             ..Setup::default()
         };
-        Self { setup, look: Look { visits, omitted: Vec::new() } }
+        Self { setup, round: ProbeRound { visits, omitted: Vec::new() } }
     }
 
     fn with(change: fn(&mut Self)) -> Self {
@@ -70,7 +70,7 @@ impl Case {
     }
 
     fn view(&mut self, id: usize) -> &mut BrokerView {
-        Arc::make_mut(self.look.visits[id - 1].view.as_mut().unwrap())
+        Arc::make_mut(self.round.visits[id - 1].view.as_mut().unwrap())
     }
 
     fn topic(&mut self, id: usize) -> &mut TopicEntry {
@@ -86,11 +86,11 @@ impl Case {
     }
 
     fn details(&mut self) -> &mut ClusterDetails {
-        self.look.visits[0].details.as_mut().unwrap()
+        self.round.visits[0].details.as_mut().unwrap()
     }
 
     fn fail(&mut self, id: usize, step: StepKind, kind: FailureKind) {
-        let visit = &mut self.look.visits[id - 1];
+        let visit = &mut self.round.visits[id - 1];
         visit.steps.retain(|done| done.kind < step);
         (visit.view, visit.failure) = (None, Some(StepFailure::new(step, kind, "reason")));
     }
@@ -98,7 +98,7 @@ impl Case {
     /// Gives broker 1 another IP address, to which no connection is possible.
     fn add_dead_ip(&mut self, ip: &str, kind: FailureKind) {
         let failure = Some(StepFailure::new(StepKind::Connection, kind, "reason"));
-        self.look.visits.push(Visit { failure, ..Visit::new(address(1), ip.parse().ok()) });
+        self.round.visits.push(Visit { failure, ..Visit::new(address(1), ip.parse().ok()) });
     }
 
     fn certificate(&self, life_days: u32, remaining_days: u32) -> Vec<Certificate> {
@@ -106,9 +106,9 @@ impl Case {
         vec![Certificate { common_name: None, not_before: not_after - life_days * DAY, not_after }]
     }
 
-    /// Returns the report if a second look finds the same.
+    /// Returns the report if a second round finds the same.
     fn lasting(&self) -> Report {
-        judge(&self.setup, &self.look, needs_second_look(&self.setup, &self.look).then_some(&self.look))
+        judge(&self.setup, &self.round, needs_second_round(&self.setup, &self.round).then_some(&self.round))
     }
 }
 
@@ -129,7 +129,7 @@ const FAULTS: &[(Change, Code, &str)] = &[
     (|case| case.fail(3, StepKind::Tls, FailureKind::Wrong), Code::TlsFailed, "b3:9092"),
     (|case| case.add_dead_ip("10.0.0.9", FailureKind::Refused), Code::ConnectionRefused, "b1:9092 [10.0.0.9]"),
     (|case| case.view(3).cluster_id = Some("other".to_owned()), Code::WrongCluster, "`other`, not `ours`"),
-    (|case| case.look.visits[2].identities = [(3, false)].into(), Code::WrongBroker, "it is not broker 3"),
+    (|case| case.round.visits[2].identities = [(3, false)].into(), Code::WrongBroker, "it is not broker 3"),
     (|case| case.partition(3).leader_epoch = 4, Code::StaleMetadata, "b3:9092 (broker 3) is stale: t-0 has the old leader epoch 4"),
     (|case| case.view(1).topics.clear(), Code::StaleMetadata, "(broker 1) is stale: it lacks topic t"),
     (|case| { case.view(2).topics.insert("old".to_owned(), TopicEntry::default()); }, Code::StaleMetadata, "it has topic old"),
@@ -154,7 +154,7 @@ const ADVICE: &[(Change, Code, &str)] = &[
     (|case| { case.details().min_isr.insert("t".to_owned(), 4); }, Code::MinIsrAboveReplicas, "t-0"),
     (|case| case.view(1).brokers.values_mut().for_each(|broker| broker.rack = Some("a".to_owned())), Code::OneRack, "t-0: rack `a`"),
     (|case| case.setup.bootstrap.truncate(1), Code::SingleBootstrapAddress, "b1:9092"),
-    (|case| case.look.visits[1].certificates = case.certificate(365, 9), Code::CertificateEndsSoon, "b2:9092: it ends in 9 days"),
+    (|case| case.round.visits[1].certificates = case.certificate(365, 9), Code::CertificateEndsSoon, "b2:9092: it ends in 9 days"),
     (|case| case.setup.client_certificates = case.certificate(365, 1), Code::CertificateEndsSoon, "this client: it ends within 24 h"),
     (|case| case.details().topics[0] = Ok(TopicAccess::Visible { can_read: true, can_write: false }), Code::MissingRight, "Write on topic t"),
 ];
@@ -177,8 +177,8 @@ fn doctor_02_harmless_differences_have_no_finding() {
         |case| case.add_dead_ip("::1", FailureKind::Refused),
         |case| case.partition(3).isr_size = 1,
         |case| case.partition(3).leader_epoch = -1,
-        |case| case.look.visits[1].certificates = case.certificate(365, 31),
-        |case| case.look.visits[1].certificates = case.certificate(3, 1),
+        |case| case.round.visits[1].certificates = case.certificate(365, 31),
+        |case| case.round.visits[1].certificates = case.certificate(3, 1),
     ];
     for (index, change) in changes.into_iter().enumerate() {
         let report = Case::with(change).lasting();
@@ -192,20 +192,20 @@ fn doctor_03_fault_that_may_pass_must_be_seen_twice() {
     let sound = Case::sound();
     for (change, code, text) in FAULTS {
         let case = Case::with(*change);
-        let is_final = case.look.visits.iter().any(Visit::has_final_failure);
-        assert_eq!(needs_second_look(&case.setup, &case.look), !is_final, "{text}");
+        let is_final = case.round.visits.iter().any(Visit::has_final_failure);
+        assert_eq!(needs_second_round(&case.setup, &case.round), !is_final, "{text}");
         if is_final {
             continue;
         }
-        let passed = judge(&case.setup, &case.look, Some(&sound.look));
+        let passed = judge(&case.setup, &case.round, Some(&sound.round));
         assert!(passed.findings.is_empty() && passed.skipped.is_empty(), "{text}");
-        let mut cut = Case::sound().look;
+        let mut cut = Case::sound().round;
         cut.visits[2].view = None;
         let is_difference = matches!(code, Code::StaleMetadata | Code::LeadersDisagree);
         for (once, counts) in [
-            (judge(&case.setup, &case.look, None), !is_difference),
-            (judge(&case.setup, &case.look, Some(&cut)), !is_difference),
-            (judge(&case.setup, &sound.look, Some(&case.look)), false),
+            (judge(&case.setup, &case.round, None), !is_difference),
+            (judge(&case.setup, &case.round, Some(&cut)), !is_difference),
+            (judge(&case.setup, &sound.round, Some(&case.round)), false),
         ] {
             let is_skipped = once.skipped.iter().any(|skipped| skipped.reason.contains("only once"));
             assert_eq!((once.has_fault(), is_skipped), (counts, !counts), "{text}");
@@ -217,7 +217,7 @@ fn doctor_03_fault_that_may_pass_must_be_seen_twice() {
 fn doctor_03_broker_that_follows_a_busy_cluster_is_not_stale() {
     let first = Case::with(|case| case.partition(3).leader_epoch = 4);
     let second = Case::with(|case| (1..=2).for_each(|id| case.partition(id).leader_epoch = 6));
-    assert!(!judge(&first.setup, &first.look, Some(&second.look)).has_fault());
+    assert!(!judge(&first.setup, &first.round, Some(&second.round)).has_fault());
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn silent_broker_stays_a_fault_after_it_has_left_the_metadata() {
         (1..=2).for_each(|id| case.view(id).brokers.retain(|id, _| *id < 3));
     });
     assert_eq!(
-        codes(&judge(&first.setup, &first.look, Some(&second.look))),
+        codes(&judge(&first.setup, &first.round, Some(&second.round))),
         [(Severity::Fault, Code::HostSilent)]
     );
 }
@@ -239,9 +239,9 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
         (|case| case.details().min_isr.clear(), "min.insync.replicas of t"),
         (|case| case.details().topics[0] = Err("old".to_owned()), "the rights on topic t"),
         (|case| case.details().groups.clear(), "the right on group g"),
-        (|case| case.look.visits[2].identities.clear(), "the id of the broker at b3:9092 (broker 3)"),
-        (|case| case.look.visits[2].view = None, "the address b3:9092 (broker 3)"),
-        (|case| case.look.omitted.push(address(4)), "the address b4:9092"),
+        (|case| case.round.visits[2].identities.clear(), "the id of the broker at b3:9092 (broker 3)"),
+        (|case| case.round.visits[2].view = None, "the address b3:9092 (broker 3)"),
+        (|case| case.round.omitted.push(address(4)), "the address b4:9092"),
         (
             |case| case.view(1).brokers.values_mut().for_each(|broker| broker.rack = None),
             "the racks of replicas",
@@ -256,7 +256,7 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
 
 #[test]
 fn doctor_04_run_that_ends_without_any_metadata_has_a_fault() {
-    let case = Case::with(|case| case.look.visits.iter_mut().for_each(|visit| visit.view = None));
+    let case = Case::with(|case| case.round.visits.iter_mut().for_each(|visit| visit.view = None));
     assert_eq!(codes(&case.lasting()), [(Severity::Fault, Code::BrokerSilent)]);
 }
 

@@ -1,4 +1,4 @@
-//! [`Survey`]: finds the symptoms in one look. It is pure.
+//! [`Diagnosis`]: finds the symptoms in one round. It is pure.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,8 +8,8 @@ use milena_core::cluster::NodeId;
 
 use super::findings::{Scope, Symptom, counted, listing};
 use super::observation::{
-    Address, BrokerView, Certificate, ClusterDetails, Look, PartitionEntry, Setup, TopicAccess, TopicEntry,
-    Visit,
+    Address, BrokerView, Certificate, ClusterDetails, PartitionEntry, ProbeRound, Setup, TopicAccess,
+    TopicEntry, Visit,
 };
 use super::report::{Endpoint, FailureKind, FindingCode, Severity, SkippedCheck, StepFailure, StepKind};
 
@@ -19,7 +19,7 @@ const DAY: u64 = 24 * HOUR;
 const CERTIFICATE_NOTICE: Duration = Duration::from_secs(30 * DAY);
 
 /// The advertised addresses, with the brokers that have them.
-pub(super) type Advertised<'a> = BTreeMap<&'a Address, BTreeSet<NodeId>>;
+pub(super) type AdvertisedAddresses<'a> = BTreeMap<&'a Address, BTreeSet<NodeId>>;
 
 /// A visit that has returned metadata of the cluster.
 #[derive(Clone, Copy)]
@@ -28,10 +28,10 @@ struct Member<'a> {
     view: &'a BrokerView,
 }
 
-pub(super) struct Survey<'a> {
+pub(super) struct Diagnosis<'a> {
     setup: &'a Setup,
     pub(super) cluster_id: Option<&'a str>,
-    pub(super) advertised: Advertised<'a>,
+    pub(super) advertised: AdvertisedAddresses<'a>,
     /// The visits to bootstrap addresses and to advertised addresses, in the order of the report.
     visits: Vec<&'a Visit>,
     members: Vec<Member<'a>>,
@@ -75,11 +75,11 @@ fn code_of(failure: &StepFailure) -> FindingCode {
     }
 }
 
-impl<'a> Survey<'a> {
-    /// `earlier` has the addresses of the look before. A dead broker may have left the metadata since.
-    pub(super) fn new(setup: &'a Setup, look: &'a Look, earlier: &Advertised<'a>) -> Self {
+impl<'a> Diagnosis<'a> {
+    /// `earlier` has the addresses of the round before. A dead broker may have left the metadata since.
+    pub(super) fn new(setup: &'a Setup, round: &'a ProbeRound, earlier: &AdvertisedAddresses<'a>) -> Self {
         let position = |visit: &Visit| setup.bootstrap.iter().position(|address| *address == visit.address);
-        let mut visits = Vec::from_iter(&look.visits);
+        let mut visits = Vec::from_iter(&round.visits);
         visits.sort_by_cached_key(|visit| (position(visit).unwrap_or(usize::MAX), &visit.address, visit.ip));
         let responses =
             || visits.iter().filter_map(|visit| Some(Member { visit, view: visit.view.as_deref()? }));
@@ -88,7 +88,7 @@ impl<'a> Survey<'a> {
         let members = Vec::from_iter(
             responses().filter(|member| Some(member.view.cluster_id.as_deref()) == cluster_id),
         );
-        let mut advertised = Advertised::new();
+        let mut advertised = AdvertisedAddresses::new();
         for (id, broker) in members.iter().flat_map(|member| &member.view.brokers) {
             advertised.entry(&broker.address).or_default().insert(*id);
         }
@@ -99,7 +99,7 @@ impl<'a> Survey<'a> {
             }
         }
         visits.retain(|visit| position(visit).is_some() || advertised.contains_key(&visit.address));
-        let mut survey = Self {
+        let mut diagnosis = Self {
             setup,
             cluster_id: cluster_id.flatten(),
             advertised,
@@ -110,16 +110,16 @@ impl<'a> Survey<'a> {
             symptoms: Vec::new(),
             skipped: Vec::new(),
         };
-        survey.check_addresses(&look.omitted);
-        survey.check_certificates();
-        if survey.can_start() {
-            survey.check_identities();
-            survey.check_metadata();
-            survey.check_rights();
+        diagnosis.check_addresses(&round.omitted);
+        diagnosis.check_certificates();
+        if diagnosis.can_start() {
+            diagnosis.check_identities();
+            diagnosis.check_metadata();
+            diagnosis.check_rights();
         } else {
-            survey.skip("metadata, partitions and rights", "no bootstrap address has returned metadata");
+            diagnosis.skip("metadata, partitions and rights", "no bootstrap address has returned metadata");
         }
-        survey
+        diagnosis
     }
 
     pub(super) fn can_start(&self) -> bool {
@@ -162,7 +162,7 @@ impl<'a> Survey<'a> {
         match (self.setup.bootstrap.contains(&visit.address), self.advertised.contains_key(&visit.address)) {
             (true, true) => Scope::BootstrapAndAdvertised,
             (true, false) => Scope::Bootstrap,
-            (false, _) => Scope::Advertised,
+            (false, _) => Scope::AdvertisedAddresses,
         }
     }
 
