@@ -30,7 +30,7 @@ pub trait Sink {
 pub struct Observer<S> {
     start: Instant,
     /// The records of each partition, oldest first, with the time when each was sent. The records of a partition are acknowledged in order.
-    under_way: Vec<VecDeque<(u64, Delivery)>>,
+    in_flight: Vec<VecDeque<(u64, Delivery)>>,
     /// The partition to check next.
     next: usize,
     /// Receives the results.
@@ -40,23 +40,23 @@ pub struct Observer<S> {
 impl<S: Sink> Observer<S> {
     /// Creates an observer without records.
     pub fn new(start: Instant, sink: S) -> Self {
-        Self { start, under_way: Vec::new(), next: 0, sink }
+        Self { start, in_flight: Vec::new(), next: 0, sink }
     }
 
     /// Adds a record.
     #[inline]
     pub fn add(&mut self, sent: Duration, delivery: Delivery) {
         let partition = usize::try_from(delivery.partition()).unwrap_or(0);
-        if partition >= self.under_way.len() {
-            self.under_way.resize_with(partition + 1, VecDeque::new);
+        if partition >= self.in_flight.len() {
+            self.in_flight.resize_with(partition + 1, VecDeque::new);
         }
-        self.under_way[partition].push_back((sent.as_nanos() as u64, delivery));
+        self.in_flight[partition].push_back((sent.as_nanos() as u64, delivery));
     }
 
     /// Handles the available results without waiting. If there are many partitions, checks only some of them.
     pub fn collect_results(&mut self) {
-        let begin = if self.next < self.under_way.len() { self.next } else { 0 };
-        let end = self.under_way.len().min(begin + PARTITIONS_AT_ONCE);
+        let begin = if self.next < self.in_flight.len() { self.next } else { 0 };
+        let end = self.in_flight.len().min(begin + PARTITIONS_AT_ONCE);
         self.next = end;
         self.take(begin..end, |delivery| {
             delivery.result().map_or(Poll::Pending, |outcome| Poll::Ready(outcome.map(drop)))
@@ -80,8 +80,8 @@ impl<S: Sink> Observer<S> {
 
     /// Handles results as they arrive until no record is in flight.
     pub async fn observe_all(&mut self) {
-        while self.under_way.len() > PARTITIONS_AT_ONCE && !self.is_empty() {
-            for _ in 0..self.under_way.len().div_ceil(PARTITIONS_AT_ONCE) {
+        while self.in_flight.len() > PARTITIONS_AT_ONCE && !self.is_empty() {
+            for _ in 0..self.in_flight.len().div_ceil(PARTITIONS_AT_ONCE) {
                 self.collect_results();
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -94,11 +94,11 @@ impl<S: Sink> Observer<S> {
     }
 
     fn is_empty(&self) -> bool {
-        self.under_way.iter().all(VecDeque::is_empty)
+        self.in_flight.iter().all(VecDeque::is_empty)
     }
 
     fn poll_take(&mut self, context: &mut Context<'_>) {
-        self.take(0..self.under_way.len(), |delivery| {
+        self.take(0..self.in_flight.len(), |delivery| {
             Pin::new(delivery).poll(context).map(|outcome| outcome.map(drop))
         });
     }
@@ -110,7 +110,7 @@ impl<S: Sink> Observer<S> {
     ) {
         let now = self.start.elapsed().as_nanos() as u64;
         let sink = &mut self.sink;
-        for under_way in self.under_way.get_mut(partitions).into_iter().flatten() {
+        for in_flight in self.in_flight.get_mut(partitions).into_iter().flatten() {
             let mut is_there = |sent: u64, delivery: &mut Delivery| match poll(delivery) {
                 Poll::Pending => false,
                 Poll::Ready(Ok(())) => {
@@ -122,11 +122,11 @@ impl<S: Sink> Observer<S> {
                     true
                 }
             };
-            while let Some((sent, delivery)) = under_way.front_mut() {
+            while let Some((sent, delivery)) = in_flight.front_mut() {
                 if !is_there(*sent, delivery) {
                     break;
                 }
-                under_way.pop_front();
+                in_flight.pop_front();
             }
         }
     }

@@ -56,9 +56,9 @@ impl DriverHandle {
 }
 
 /// Tells the [`DriverHandle`] on drop that the driver has ended.
-struct Life(Arc<Semaphore>);
+struct DriverExitGuard(Arc<Semaphore>);
 
-impl Drop for Life {
+impl Drop for DriverExitGuard {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -87,13 +87,13 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
         metrics.set_wall_clock(clock.wall());
     }
     let alive = Arc::new(Semaphore::new(0));
-    let life = Life(Arc::clone(&alive));
+    let exit_guard = DriverExitGuard(Arc::clone(&alive));
     #[cfg(feature = "simulation")]
     if let Some(world) = clock.machine.world.clone() {
         let channels = ChannelBuilder { connector: world, security: channels.security };
         let driver = Driver::new(engine, signal, Arc::clone(&clock), channels, max_frame);
         spawn_task(&clock.machine, async move {
-            let _life = life;
+            let _exit_guard = exit_guard;
             driver.run().await;
         });
         return Ok(DriverHandle { alive });
@@ -101,7 +101,7 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = OwnRuntime(Some(runtime.map_err(failed)?));
     let drive = move || {
-        let _life = life;
+        let _exit_guard = exit_guard;
         if let Some(runtime) = &runtime.0 {
             runtime.block_on(Driver::new(engine, signal, clock, channels, max_frame).run());
         }

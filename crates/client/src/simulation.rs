@@ -71,7 +71,7 @@ impl<T> Future for Task<T> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
         let Self { world, future } = self.get_mut();
-        let _entered = Entered(WORLD.replace(Some(Arc::clone(world))));
+        let _entered = WorldGuard(WORLD.replace(Some(Arc::clone(world))));
         let mut polled = Poll::Pending;
         world.run_turn(context, &mut || {
             polled = future.as_mut().poll(&mut Context::from_waker(context.waker()));
@@ -81,9 +81,9 @@ impl<T> Future for Task<T> {
 }
 
 /// Restores the previous world on drop.
-struct Entered(Option<Arc<dyn World>>);
+struct WorldGuard(Option<Arc<dyn World>>);
 
-impl Drop for Entered {
+impl Drop for WorldGuard {
     fn drop(&mut self) {
         WORLD.set(self.0.take());
     }

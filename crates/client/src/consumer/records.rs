@@ -7,7 +7,7 @@ use std::{fmt, str};
 use bytes::Bytes;
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::{
-    BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of,
+    BatchOrigin, DECOMPRESSED_MAX, DecodePosition, FetchedBatches, RecordOrigin, leader_epoch_of,
 };
 use milena_core::record::{Record, RecordBuf};
 use milena_protocol::records::{
@@ -44,7 +44,7 @@ pub struct ConsumerRecords {
     #[cfg(feature = "processor")]
     last_leader_epoch: Option<i32>,
     batches: Vec<AnyRecordBatch>,
-    bookmark: Bookmark,
+    decode_position: DecodePosition,
     pub(crate) origin: BatchOrigin,
     record_origin: RecordOrigin,
 }
@@ -200,7 +200,7 @@ impl ConsumerRecords {
             #[cfg(feature = "processor")]
             last_leader_epoch,
             batches: fetched.batches,
-            bookmark: fetched.bookmark,
+            decode_position: fetched.decode_position,
             origin: fetched.origin,
             record_origin,
         }
@@ -275,7 +275,7 @@ impl ConsumerRecords {
             #[cfg(feature = "processor")]
             last_leader_epoch: None,
             batches: batches.collect::<Result<_, _>>().expect("whole batches"),
-            bookmark: Bookmark::default(),
+            decode_position: DecodePosition::default(),
             origin: BatchOrigin::default(),
             record_origin: RecordOrigin::default(),
         }
@@ -283,12 +283,12 @@ impl ConsumerRecords {
 
     /// Returns the records of a batch. If polls return it in parts, each continues where the one before has stopped.
     fn open(&self, batch: &AnyRecordBatch) -> Result<AnyRecords, RecordsError> {
-        if let Some(rest) = self.bookmark.get(batch, self.from) {
+        if let Some(rest) = self.decode_position.get(batch, self.from) {
             return Ok(rest);
         }
         let records = batch.records(DECOMPRESSED_MAX)?;
         if batch.next_offset() > self.next_offset {
-            self.bookmark.set(batch.base_offset(), &records);
+            self.decode_position.set(batch.base_offset(), &records);
         }
         Ok(records)
     }
@@ -387,7 +387,7 @@ impl Cursor {
                         && batch.next_offset() > records.next_offset
                         && let Some(rest) = &self.open
                     {
-                        records.bookmark.set(records.next_offset, rest);
+                        records.decode_position.set(records.next_offset, rest);
                     }
                     return Some(Ok(record));
                 }
@@ -551,7 +551,7 @@ mod tests {
         {
             let polled = ConsumerRecords { next_offset, ..records(0, bytes.clone()) };
             assert_eq!(polled.iter().take(read).flatten().count(), read);
-            let rest = polled.bookmark.get(&polled.batches[0], 9);
+            let rest = polled.decode_position.get(&polled.batches[0], 9);
             let next = rest.map(|mut rest| rest.next().map_or(-1, |record| record.expect("valid").offset));
             assert_eq!(next, expected, "after {read} of {next_offset} records");
         }

@@ -31,11 +31,11 @@ use crate::error::{BoxError, Error, ErrorKind};
 #[derive(Debug)]
 pub struct HandlerError {
     cause: BoxError,
-    blame: Blame,
+    origin: FailureOrigin,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Blame {
+enum FailureOrigin {
     Unknown,
     Record,
     Dependency,
@@ -44,32 +44,32 @@ enum Blame {
 impl HandlerError {
     /// Creates an error after which the handler is called again, if the record has attempts left.
     pub fn retriable(cause: impl Into<BoxError>) -> Self {
-        Self::new(cause.into(), Blame::Unknown)
+        Self::new(cause.into(), FailureOrigin::Unknown)
     }
 
     /// Creates an error after which the handler is not called again for this record.
     pub fn permanent(cause: impl Into<BoxError>) -> Self {
-        Self::new(cause.into(), Blame::Record)
+        Self::new(cause.into(), FailureOrigin::Record)
     }
 
     pub(super) fn unavailable(cause: impl Into<BoxError>) -> Self {
-        Self::new(cause.into(), Blame::Dependency)
+        Self::new(cause.into(), FailureOrigin::Dependency)
     }
 
-    fn new(cause: BoxError, blame: Blame) -> Self {
+    fn new(cause: BoxError, origin: FailureOrigin) -> Self {
         let is_down =
-            Unavailable::is_cause_of(&*cause) || (blame == Blame::Unknown && is_kafka_down(&*cause));
-        Self { blame: if is_down { Blame::Dependency } else { blame }, cause }
+            Unavailable::is_cause_of(&*cause) || (origin == FailureOrigin::Unknown && is_kafka_down(&*cause));
+        Self { origin: if is_down { FailureOrigin::Dependency } else { origin }, cause }
     }
 
     /// Whether a dependency has failed, and not the record.
     pub fn is_unavailable(&self) -> bool {
-        self.blame == Blame::Dependency
+        self.origin == FailureOrigin::Dependency
     }
 
     /// Whether a retry cannot help.
     pub fn is_permanent(&self) -> bool {
-        self.blame == Blame::Record
+        self.origin == FailureOrigin::Record
     }
 
     fn of_panic(panic: &(dyn Any + Send)) -> Self {

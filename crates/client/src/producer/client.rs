@@ -55,7 +55,7 @@ pub struct Producer {
     /// None for most producers, so that they need only one check.
     pub(super) extensions: Option<Arc<Extensions>>,
     /// Closes the producer when its last clone is dropped.
-    _closer: Arc<Closer>,
+    _closer: Arc<CloseOnDrop>,
 }
 
 /// The program's partitioner and interceptors.
@@ -79,12 +79,12 @@ impl PartitionChoice {
 }
 
 #[derive(Debug)]
-struct Closer {
+struct CloseOnDrop {
     shared: Arc<ProducerShared>,
     clock: Arc<Clock>,
 }
 
-impl Drop for Closer {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         if self.clock.process.is_forked() {
             return;
@@ -105,7 +105,7 @@ impl Producer {
     /// Creates the producer for a running driver.
     pub(super) fn new(shared: Arc<ProducerShared>, clock: Arc<Clock>, driver: DriverHandle) -> Self {
         let max_block = shared.config().max_block;
-        let closer = Arc::new(Closer { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
+        let closer = Arc::new(CloseOnDrop { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
         let max_record_size = shared.config().max_request_size;
         Self { shared, clock, driver, max_block, max_record_size, extensions: None, _closer: closer }
     }
@@ -409,8 +409,10 @@ impl Producer {
     fn buffer_full(&self, wait: &MemoryWait) -> AppendError {
         self.meter().count(SensorId::BufferExhausted);
         let (pool, needed, waited) = (self.shared.accumulator().pool(), wait.needed(), self.max_block);
-        match wait.suspicion() {
-            Some(reason) => AppendError::SuspectedMemoryFull { reason, needed, share: pool.share(), waited },
+        match wait.unavailable_reason() {
+            Some(reason) => {
+                AppendError::UnavailableMemoryFull { reason, needed, share: pool.share(), waited }
+            }
             None => AppendError::BufferFull { needed, total: pool.total(), waited },
         }
     }

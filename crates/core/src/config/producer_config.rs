@@ -210,7 +210,7 @@ impl ProducerConfig {
 
     /// The part of buffer.memory from milena.suspect.memory.percent, in bytes.
     #[must_use]
-    pub fn suspect_memory(&self) -> usize {
+    pub fn unavailable_memory_limit(&self) -> usize {
         self.buffer_memory / 100 * usize::from(self.suspect_memory_percent)
     }
 

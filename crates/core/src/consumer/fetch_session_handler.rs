@@ -251,9 +251,9 @@ mod tests {
     }
 
     /// The session id and epoch, the partitions with their offsets, and the forgotten partitions.
-    type Said = ((i32, i32), Vec<(i32, i64)>, Vec<i32>);
+    type RequestSummary = ((i32, i32), Vec<(i32, i64)>, Vec<i32>);
 
-    fn next(session: &mut FetchSessionHandler) -> Said {
+    fn next(session: &mut FetchSessionHandler) -> RequestSummary {
         let mut request = FetchRequest::default();
         session.next_request(1 << 20, &mut request);
         let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);

@@ -51,16 +51,16 @@ pub struct FetchedBatches {
     /// The leader epochs of the positions `from` and `next_offset`.
     epochs: (Option<i32>, Option<i32>),
     /// Shared by all parts of a response.
-    pub bookmark: Bookmark,
+    pub decode_position: DecodePosition,
     /// The poll that has returned these batches.
     pub origin: BatchOrigin,
 }
 
 /// Where the decoding of a batch has stopped. A batch that is returned by several polls is therefore decompressed and decoded only once.
 #[derive(Clone, Debug, Default)]
-pub struct Bookmark(Arc<Mutex<Option<(i64, AnyRecords)>>>);
+pub struct DecodePosition(Arc<Mutex<Option<(i64, AnyRecords)>>>);
 
-impl Bookmark {
+impl DecodePosition {
     /// Stores the records of a batch from `offset` on.
     pub fn set(&self, offset: i64, rest: &AnyRecords) {
         *self.0.lock() = Some((offset, rest.clone()));
@@ -102,8 +102,8 @@ impl FetchedBatches {
     }
 
     /// Returns the batches from an offset on, without a decompressed one.
-    pub(super) fn rest_from(&self, offset: i64) -> Self {
-        Self { bookmark: Bookmark::default(), ..self.part(offset, i64::MAX) }
+    pub(super) fn remaining_from(&self, offset: i64) -> Self {
+        Self { decode_position: DecodePosition::default(), ..self.part(offset, i64::MAX) }
     }
 
     /// Returns the offset after the last record in a range, as far as the headers of verified batches show it. None if it has no record.
@@ -132,7 +132,7 @@ impl FetchedBatches {
         for (batch, copied) in self.batches.iter_mut().zip(AnyRecordBatches::new(copy.into()).flatten()) {
             *batch = copied;
         }
-        self.bookmark = Bookmark::default();
+        self.decode_position = DecodePosition::default();
     }
 
     /// Returns the origin of the records, after a poll has returned these batches.
@@ -160,7 +160,7 @@ impl FetchedBatches {
             memory: 0,
             response: None,
             epochs: (position.offset_epoch, position.offset_epoch),
-            bookmark: Bookmark::default(),
+            decode_position: DecodePosition::default(),
             origin: BatchOrigin::default(),
         }
     }
@@ -274,7 +274,7 @@ impl FetchedBatches {
             size: self.size_before(next_offset).saturating_sub(self.size_before(from)),
             aborted: Vec::new(),
             epochs: (self.position_at(from).offset_epoch, self.position_at(next_offset).offset_epoch),
-            bookmark: self.bookmark.clone(),
+            decode_position: self.decode_position.clone(),
             origin: BatchOrigin::default(),
             ..*self
         }

@@ -31,9 +31,9 @@ pub use config::{ConsumerConfig, IsolationLevel, OffsetReset};
 pub use consumer_handle::{ConsumerHandle, Offsets, PendingOffsets};
 pub use fetch_buffer::{FetchOutcome, PartitionStatus};
 pub use fetched_batches::{
-    BatchOrigin, Bookmark, DECOMPRESSED_MAX, FetchedBatches, RecordOrigin, leader_epoch_of,
+    BatchOrigin, DECOMPRESSED_MAX, DecodePosition, FetchedBatches, RecordOrigin, leader_epoch_of,
 };
-pub use partition_offsets::{CommitOccasion, Handling};
+pub use partition_offsets::{CommitTrigger, Handling};
 pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 
 use crate::client::{CallQueue, ClientEngine};

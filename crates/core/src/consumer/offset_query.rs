@@ -27,7 +27,7 @@ const NAMED_MAX: usize = 20;
 
 /// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum OffsetQuestion {
+pub(super) enum OffsetTarget {
     /// The offset for a timestamp, or for a special value such as [`super::EARLIEST_TIMESTAMP`].
     Timestamp(i64),
     /// The end offset of this leader epoch.
@@ -70,18 +70,18 @@ pub(super) struct QueriedOffset {
 }
 
 /// A partition in a request, with its leader epoch.
-type LeaderQuestion = (TopicPartition, Option<i32>, OffsetQuestion);
+type PartitionTarget = (TopicPartition, Option<i32>, OffsetTarget);
 
 #[derive(Debug)]
 struct QueriedPartition {
-    question: OffsetQuestion,
+    question: OffsetTarget,
     id: FetchId,
-    asked: Option<Asked>,
+    asked: Option<QueryInFlight>,
     retry: RetrySchedule,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct QueryInFlight {
     token: RequestToken,
     node: NodeId,
     leader_epoch: Option<i32>,
@@ -97,7 +97,7 @@ pub(super) struct OffsetQuery {
 
 impl OffsetQuery {
     /// Adds a partition.
-    pub(super) fn insert(&mut self, partition: TopicPartition, id: FetchId, question: OffsetQuestion) {
+    pub(super) fn insert(&mut self, partition: TopicPartition, id: FetchId, question: OffsetTarget) {
         let queried = QueriedPartition { question, id, asked: None, retry: RetrySchedule::default() };
         self.partitions.insert(partition, queried);
     }
@@ -122,7 +122,7 @@ impl OffsetQuery {
         now: Instant,
     ) -> Instant {
         let mut check_again_at = Instant::FAR_FUTURE;
-        let mut by_leader: BTreeMap<NodeId, Vec<LeaderQuestion>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<NodeId, Vec<PartitionTarget>> = BTreeMap::new();
         for (partition, queried) in self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
         {
             if now < queried.retry.next_at {
@@ -154,7 +154,7 @@ impl OffsetQuery {
             let Ok(token) = client.send(node, request, now) else { continue };
             for (partition, leader_epoch, _) in partitions {
                 if let Some(queried) = self.partitions.get_mut(&partition) {
-                    queried.asked = Some(Asked { token, node, leader_epoch });
+                    queried.asked = Some(QueryInFlight { token, node, leader_epoch });
                 }
             }
         }
@@ -271,15 +271,15 @@ pub(super) fn is_retriable_failure(failure: &RequestFailure) -> bool {
 
 /// Creates a request for partitions of one leader. All of them have the same kind of question.
 fn request_for(
-    partitions: &[LeaderQuestion],
+    partitions: &[PartitionTarget],
     isolation_level: IsolationLevel,
     timeout: Duration,
 ) -> ClientRequest {
     let (mut times, mut epochs) = (Vec::new(), Vec::new());
     for (at, current_epoch, question) in partitions {
         match *question {
-            OffsetQuestion::Timestamp(timestamp) => times.push((at, *current_epoch, timestamp)),
-            OffsetQuestion::EndOfEpoch(leader_epoch) => {
+            OffsetTarget::Timestamp(timestamp) => times.push((at, *current_epoch, timestamp)),
+            OffsetTarget::EndOfEpoch(leader_epoch) => {
                 let (partition, current_leader_epoch) = (at.partition, current_epoch.unwrap_or(-1));
                 epochs.push((at, OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch }));
             }
@@ -300,14 +300,14 @@ fn request_for(
 type FoundOffsets = BTreeMap<TopicPartition, (ErrorCode, FoundOffset)>;
 
 fn decode(
-    question: OffsetQuestion,
+    question: OffsetTarget,
     completion: &Completion,
     client: &mut ClientCore,
     now: Instant,
 ) -> Result<FoundOffsets, RequestFailure> {
     let mut responses = FoundOffsets::new();
     match question {
-        OffsetQuestion::Timestamp(_) => {
+        OffsetTarget::Timestamp(_) => {
             for (partition, found) in listed_offsets(client.decode::<ListOffsetsRequest>(completion, now)?) {
                 let offset = found.unwrap_or_default().map(|found| FoundOffset {
                     offset: Some(found.offset),
@@ -319,7 +319,7 @@ fn decode(
                     .insert(partition, (found.err().unwrap_or(ErrorCode::NONE), offset.unwrap_or_default()));
             }
         }
-        OffsetQuestion::EndOfEpoch(_) => {
+        OffsetTarget::EndOfEpoch(_) => {
             for topic in client.decode::<OffsetForLeaderEpochRequest>(completion, now)?.topics {
                 responses.extend(of_topic(topic.topic, topic.partitions, |found| {
                     let offset = (found.end_offset >= 0).then_some(found.end_offset);

@@ -7,7 +7,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
 
 use super::consumer_handle::OffsetsCall;
-use super::offset_query::{FoundOffset, OffsetQuery, OffsetQuestion, QueriedOffset, QueryOutcome};
+use super::offset_query::{FoundOffset, OffsetQuery, OffsetTarget, QueriedOffset, QueryOutcome};
 use super::start_at::{LookupStep, OffsetLookup};
 use super::{
     ConsumerConfig, ConsumerState, FetchId, FetchPosition, FetchState, OffsetAndTimestamp, Offsets, errors,
@@ -117,7 +117,7 @@ impl OffsetsManager {
                     lookups.insert(
                         partition.clone(),
                         known.id,
-                        OffsetQuestion::Timestamp(lookup.timestamp(self.clock.millis_at(turn.now))),
+                        OffsetTarget::Timestamp(lookup.timestamp(self.clock.millis_at(turn.now))),
                     );
                 }
                 (FetchState::AwaitReset, None, _) => {
@@ -125,7 +125,7 @@ impl OffsetsManager {
                     turn.poll_again = true;
                 }
                 (FetchState::AwaitValidation, _, Some(epoch)) => {
-                    validations.insert(partition.clone(), known.id, OffsetQuestion::EndOfEpoch(epoch));
+                    validations.insert(partition.clone(), known.id, OffsetTarget::EndOfEpoch(epoch));
                 }
                 _ => {}
             }
@@ -286,7 +286,7 @@ impl WaitingCall {
                 self.found.insert(partition, OffsetAndTimestamp { offset, timestamp, leader_epoch });
             }
             LookupStep::Ask(lookup) => {
-                let question = OffsetQuestion::Timestamp(lookup.timestamp(self.wall_millis));
+                let question = OffsetTarget::Timestamp(lookup.timestamp(self.wall_millis));
                 asked.insert(partition.clone(), FetchId::default(), question);
                 self.lookups.insert(partition, lookup);
             }

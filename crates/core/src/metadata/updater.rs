@@ -37,7 +37,7 @@ const OTHER_NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A metadata request in flight.
 #[derive(Debug)]
-struct UnderWay {
+struct RefreshInFlight {
     planned: PlannedRequest,
     attempts: Attempts,
 }
@@ -50,7 +50,7 @@ pub struct MetadataUpdater {
     rebootstrap: bool,
     rebootstrap_trigger: Duration,
     /// At most one request for all topics and one for some topics.
-    under_way: Vec<UnderWay>,
+    in_flight: Vec<RefreshInFlight>,
     /// The nodes whose request has failed since the last success or backoff. The updater prefers the other nodes.
     failed: BTreeSet<NodeId>,
     /// Since when a refresh has been due without a successful response (KIP-1102).
@@ -77,7 +77,7 @@ impl MetadataUpdater {
             rebootstrap: config.rebootstrap,
             // With 0, the trigger would be due again at once, and the driver would never sleep.
             rebootstrap_trigger: config.rebootstrap_trigger.max(RETRY_MIN),
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             failed: BTreeSet::new(),
             due_since: None,
             blocked_since: None,
@@ -128,7 +128,7 @@ impl MetadataUpdater {
         let trigger =
             self.due_since.filter(|_| self.rebootstrap).map(|since| since + self.rebootstrap_trigger);
         // A hedge that is due but found no broker waits for the next event.
-        let hedges = self.under_way.iter().map(|under_way| under_way.attempts.hedge_at(self.hedge_after));
+        let hedges = self.in_flight.iter().map(|refresh| refresh.attempts.hedge_at(self.hedge_after));
         let hedges = hedges.filter(|at| *at > self.polled_at);
         let hedge = hedges.min().unwrap_or(Instant::FAR_FUTURE);
         let at = due.min(trigger.unwrap_or(Instant::FAR_FUTURE)).min(self.ask_leaders_at).min(hedge);
@@ -148,9 +148,9 @@ impl MetadataUpdater {
     fn ask(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) -> bool {
         let mut candidate = self.candidate(network, now);
         // With a short reconnect.backoff.ms, there is always a node to try again.
-        let is_hopeless = candidate
+        let has_no_usable_node = candidate
             .is_none_or(|found| found.readiness != NodeReadiness::Ready && network.have_all_failed(now));
-        if is_hopeless && self.bootstrap_again(metadata, network, now) {
+        if has_no_usable_node && self.bootstrap_again(metadata, network, now) {
             candidate = self.candidate(network, now);
         }
         match candidate {
@@ -203,8 +203,8 @@ impl MetadataUpdater {
 
     /// Sends a request to another broker too if the first one has not responded for [`HEDGE_AFTER`].
     fn hedge(&mut self, network: &mut NetworkClient, now: Instant) {
-        let Self { under_way, failed, request_timeout, hedge_after, .. } = self;
-        for UnderWay { planned, attempts } in under_way {
+        let Self { in_flight, failed, request_timeout, hedge_after, .. } = self;
+        for RefreshInFlight { planned, attempts } in in_flight {
             if now < attempts.hedge_at(*hedge_after) {
                 continue;
             }
@@ -244,7 +244,7 @@ impl MetadataUpdater {
         };
         let mut attempts = Attempts::default();
         attempts.add(token, node, now);
-        self.under_way.push(UnderWay { planned, attempts });
+        self.in_flight.push(RefreshInFlight { planned, attempts });
         true
     }
 
@@ -257,14 +257,14 @@ impl MetadataUpdater {
         now: Instant,
     ) {
         let ClientResponse { token, node: NodeLane { id: node, .. }, result, .. } = response;
-        let place = self.under_way.iter_mut().position(|under_way| under_way.attempts.remove(token));
+        let place = self.in_flight.iter_mut().position(|refresh| refresh.attempts.remove(token));
         let Some(place) = place else { return };
-        if result.is_err() && !self.under_way[place].attempts.is_empty() {
+        if result.is_err() && !self.in_flight[place].attempts.is_empty() {
             // The same request is in flight to another broker, which may still respond.
             self.failed.insert(node);
             return;
         }
-        let mut planned = self.under_way.remove(place).planned;
+        let mut planned = self.in_flight.remove(place).planned;
         (planned.broker, planned.node) = (Some(network.address(node)), Some(node));
         match result {
             Ok(response) => self.decode_and_apply(&planned, &response, node, metadata, network, now),
@@ -382,8 +382,8 @@ impl MetadataUpdater {
         network: &mut NetworkClient,
         now: Instant,
     ) -> bool {
-        let hopeless = !network.any_connected(now) && !metadata.cluster().is_bootstrap();
-        self.rebootstrap && hopeless && self.start_again(metadata, network, now)
+        let has_lost_all_brokers = !network.any_connected(now) && !metadata.cluster().is_bootstrap();
+        self.rebootstrap && has_lost_all_brokers && self.start_again(metadata, network, now)
     }
 
     /// Starts again from bootstrap.servers if refreshes have failed for too long (KIP-1102).

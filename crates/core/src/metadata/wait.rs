@@ -101,11 +101,11 @@ impl Error {
 }
 
 /// What a metadata view has of the requested topic and partition.
-enum Known {
+enum TopicPresence {
     /// The view contains the topic and the partition.
-    Yes,
+    Present,
     /// The view does not contain the topic.
-    No,
+    Absent,
     /// The topic, with this number of partitions, but not the requested partition.
     OutOfRange(usize),
 }
@@ -155,15 +155,15 @@ impl MetadataWait {
             let fatal = view.fatal.clone().map(MetadataError::Fatal);
             return Poll::Ready(Err(fatal.unwrap_or(MetadataError::Closed)));
         }
-        let known = self.known(&view, now);
-        if matches!(known, Known::Yes) {
+        let presence = self.presence(&view, now);
+        if matches!(presence, TopicPresence::Present) {
             return Poll::Ready(Ok(()));
         }
         let earlier_failures = *self.earlier_failures.get_or_insert(view.authentication.count);
         if let Some(failure) = view.authentication.after(earlier_failures) {
             return Poll::Ready(Err(MetadataError::Authentication(failure)));
         }
-        if let Some(error) = self.hopeless(&view, &known) {
+        if let Some(error) = self.final_error(&view, &presence) {
             return Poll::Ready(Err(error));
         }
         // Request the topic once per version of the view. Also with max.block.ms=0: the next call then finds the topic.
@@ -182,16 +182,16 @@ impl MetadataWait {
         Poll::Pending
     }
 
-    fn known(&self, view: &MetadataView, now: Instant) -> Known {
+    fn presence(&self, view: &MetadataView, now: Instant) -> TopicPresence {
         let Some(topic) = view.cluster.topic(&self.topic).filter(|topic| !topic.partitions.is_empty()) else {
-            return Known::No;
+            return TopicPresence::Absent;
         };
         topic.touch(now);
         match self.partition {
             Some(partition) if topic.partition(partition).is_none() => {
-                Known::OutOfRange(topic.partitions.len())
+                TopicPresence::OutOfRange(topic.partitions.len())
             }
-            _ => Known::Yes,
+            _ => TopicPresence::Present,
         }
     }
 
@@ -200,25 +200,25 @@ impl MetadataWait {
     pub fn last_error(&self, metadata: &MetadataHandle, now: Instant) -> Option<MetadataError> {
         let view = metadata.view();
         let failure = view.authentication.last.clone().map(MetadataError::Authentication);
-        failure.or_else(|| self.refused(&view, &self.known(&view, now)))
+        failure.or_else(|| self.refused(&view, &self.presence(&view, now)))
     }
 
     /// An error that waiting cannot solve.
-    fn hopeless(&self, view: &MetadataView, known: &Known) -> Option<MetadataError> {
+    fn final_error(&self, view: &MetadataView, presence: &TopicPresence) -> Option<MetadataError> {
         if let Some(reason) = &view.fatal {
             return Some(MetadataError::Fatal(Arc::clone(reason)));
         }
         let is_invalid = view.topic_errors.get(&self.topic) == Some(&ErrorCode::INVALID_TOPIC_EXCEPTION);
         // Other errors may be outdated: trust them only in a response that is newer than this wait.
-        let is_news = self.asked_at.is_some_and(|asked| view.version > asked);
-        if is_invalid || is_news { self.refused(view, known) } else { None }
+        let is_fresh = self.asked_at.is_some_and(|asked| view.version > asked);
+        if is_invalid || is_fresh { self.refused(view, presence) } else { None }
     }
 
-    fn refused(&self, view: &MetadataView, known: &Known) -> Option<MetadataError> {
+    fn refused(&self, view: &MetadataView, presence: &TopicPresence) -> Option<MetadataError> {
         let topic = Arc::clone(&self.topic);
-        match (known, view.topic_errors.get(&self.topic).copied()) {
+        match (presence, view.topic_errors.get(&self.topic).copied()) {
             (_, Some(ErrorCode::INVALID_TOPIC_EXCEPTION)) => Some(MetadataError::InvalidTopic { topic }),
-            (Known::OutOfRange(count), _) => Some(MetadataError::PartitionOutOfRange {
+            (TopicPresence::OutOfRange(count), _) => Some(MetadataError::PartitionOutOfRange {
                 topic,
                 partition: self.partition.unwrap_or_default(),
                 count: format!("[0, {count})").into(),

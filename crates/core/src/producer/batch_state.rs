@@ -56,7 +56,7 @@ pub(crate) enum BatchState {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum BatchEvent {
     /// An attempt to send it has ended.
-    Attempt(AttemptOutcome, Circumstances),
+    Attempt(AttemptOutcome, BatchContext),
     /// It is about to get new sequence numbers, although the leader has acknowledged a later batch of the old sequence.
     Overtaken,
     /// Its topic was deleted and created again.
@@ -93,7 +93,7 @@ pub(crate) struct BrokerError {
 
 /// The facts about a batch and its partition at the end of an attempt.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Circumstances {
+pub(crate) struct BatchContext {
     /// The attempts that count against `retries`, including this one.
     pub(crate) attempts: u32,
     pub(crate) size: BatchSize,
@@ -182,7 +182,7 @@ pub(crate) fn decide(state: BatchState, event: BatchEvent, policy: Policy) -> (B
 fn after_attempt(
     state: BatchState,
     outcome: AttemptOutcome,
-    circumstances: Circumstances,
+    circumstances: BatchContext,
     policy: Policy,
 ) -> (BatchState, Action) {
     match outcome {
@@ -209,10 +209,10 @@ fn after_attempt(
 fn after_error(
     state: BatchState,
     error: BrokerError,
-    circumstances: Circumstances,
+    circumstances: BatchContext,
     policy: Policy,
 ) -> (BatchState, Action) {
-    let Circumstances { attempts, size, has_old_epoch, .. } = circumstances;
+    let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
     let (guarantee, has_retries) = (policy.guarantee, attempts <= policy.retries);
     // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A transaction fails with its first invalid
     // record anyway. And without a promise of order, later batches would overtake the valid records (accumulator_67, accumulator_69).
@@ -273,7 +273,7 @@ fn after_error(
 fn after_sequence_error(
     state: BatchState,
     error: BrokerError,
-    circumstances: Circumstances,
+    circumstances: BatchContext,
     guarantee: Guarantee,
 ) -> (BatchState, Action) {
     // This is the usual cause: with 0..=9 and 10..=19 in flight, any failure of the first batch makes the leader refuse the second one.

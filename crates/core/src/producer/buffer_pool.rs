@@ -21,11 +21,11 @@ const AHEAD_PART: usize = 8;
 
 /// The memory of a producer's batches.
 ///
-/// Each partition queue has an account. An account is suspected if its partition has a suspected leader, or none. These accounts may
+/// Each partition queue has an account. An account is unavailable if its partition has an unresponsive leader, or none. These accounts may
 /// together use only a share of the memory, so that the other partitions always have some (unhealthy_37).
 pub struct BufferPool {
     total: usize,
-    /// The maximum for all suspected accounts together, in bytes.
+    /// The maximum for all unavailable accounts together, in bytes.
     share: usize,
     /// The number of waiters. Outside of the lock, because the Sender reads it at each turn.
     waiting: AtomicUsize,
@@ -37,14 +37,14 @@ struct PoolState {
     free: i64,
     /// Waiters in the order of their arrival. Only the first one can get memory.
     waiters: VecDeque<Arc<Waiter>>,
-    /// Waiters of suspected accounts while the share is used up. They do not block other waiters.
+    /// Waiters of unavailable accounts while the share is used up. They do not block other waiters.
     parked: VecDeque<Arc<Waiter>>,
     /// The accounts, indexed by the id of the partition queue.
     accounts: Vec<Account>,
     /// The number of accounts that use memory.
     accounts_in_use: usize,
-    /// The bytes that suspected accounts use.
-    suspected_bytes: usize,
+    /// The bytes that unavailable accounts use.
+    unavailable_bytes: usize,
     spare: SpareBuffers,
     closed: bool,
 }
@@ -53,7 +53,7 @@ struct PoolState {
 struct Account {
     bytes: usize,
     /// The reason why the partition's records cannot be sent, if there is one.
-    suspicion: Option<Arc<str>>,
+    unavailable_reason: Option<Arc<str>>,
 }
 
 struct Waiter {
@@ -68,7 +68,7 @@ enum WaiterState {
     Waiting(Option<Waker>),
     /// The bytes are reserved for the waiter.
     Granted,
-    /// The account is now suspected. The caller should try another partition.
+    /// The account is now unavailable. The caller should try another partition.
     Again,
     Closed,
     /// The result was taken, or the future was dropped.
@@ -84,14 +84,14 @@ impl BufferPool {
             parked: VecDeque::new(),
             accounts: Vec::new(),
             accounts_in_use: 0,
-            suspected_bytes: 0,
+            unavailable_bytes: 0,
             spare: SpareBuffers::default(),
             closed: false,
         };
         Self { total, share, waiting: AtomicUsize::new(0), state: Mutex::new(state) }
     }
 
-    /// The maximum for all suspected accounts together, in bytes.
+    /// The maximum for all unavailable accounts together, in bytes.
     pub fn share(&self) -> usize {
         self.share
     }
@@ -121,7 +121,7 @@ impl BufferPool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of suspected accounts.
+    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of unavailable accounts.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize, account: QueueId) -> Option<Reservation> {
         self.take(bytes, account).then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
@@ -152,7 +152,7 @@ impl BufferPool {
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
         // Reservations are rounded up to powers of two.
         let most = most.checked_ilog2().map_or(0, |exponent| 1 << exponent);
-        if state.is_suspected(account) { 0 } else { wanted.min(most) }
+        if state.is_unavailable(account) { 0 } else { wanted.min(most) }
     }
 
     /// The number of bytes to reserve for a batch of `bytes`. Buffers have standard sizes, so that other batches can reuse them.
@@ -167,8 +167,8 @@ impl BufferPool {
         Reservation { pool: Arc::clone(self), bytes, account }
     }
 
-    /// Waits for `bytes`, which must not exceed [`total`](Self::total), after all earlier waiters. Waiters of suspected accounts have a queue
-    /// of their own. If the account becomes suspected during the wait and the record is `movable`, the result is a reservation of 0 bytes:
+    /// Waits for `bytes`, which must not exceed [`total`](Self::total), after all earlier waiters. Waiters of unavailable accounts have a queue
+    /// of their own. If the account becomes unavailable during the wait and the record is `movable`, the result is a reservation of 0 bytes:
     /// the caller should try another partition.
     pub fn wait(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
         let waiting = Mutex::new(WaiterState::Waiting(None));
@@ -185,26 +185,26 @@ impl BufferPool {
         MemoryWait { pool: Arc::clone(self), waiter }
     }
 
-    /// Sets which accounts are suspected, each with the reason. No other account is.
-    pub(crate) fn set_suspected(&self, suspected: &BTreeMap<QueueId, Arc<str>>) {
+    /// Sets which accounts are unavailable, each with the reason. No other account is.
+    pub(crate) fn set_unavailable(&self, unavailable: &BTreeMap<QueueId, Arc<str>>) {
         let mut state = self.state.lock();
-        for account in suspected.keys() {
+        for account in unavailable.keys() {
             state.account(*account);
         }
-        let mut suspected_bytes = 0;
+        let mut unavailable_bytes = 0;
         for (id, account) in (0..).zip(&mut state.accounts) {
-            account.suspicion = suspected.get(&QueueId(id)).map(Arc::clone);
-            if account.suspicion.is_some() {
-                suspected_bytes += account.bytes;
+            account.unavailable_reason = unavailable.get(&QueueId(id)).map(Arc::clone);
+            if account.unavailable_reason.is_some() {
+                unavailable_bytes += account.bytes;
             }
         }
-        state.suspected_bytes = suspected_bytes;
+        state.unavailable_bytes = unavailable_bytes;
         self.grant_to_waiters(state);
     }
 
-    /// The reason why an account is suspected, if it is.
-    pub(crate) fn suspicion(&self, account: QueueId) -> Option<Arc<str>> {
-        self.state.lock().accounts.get(account.index())?.suspicion.clone()
+    /// The reason why an account is unavailable, if it is.
+    pub(crate) fn unavailable_reason(&self, account: QueueId) -> Option<Arc<str>> {
+        self.state.lock().accounts.get(account.index())?.unavailable_reason.clone()
     }
 
     /// A buffer for a batch with this reservation. It is never larger, because the reservation must match the memory in use.
@@ -287,13 +287,13 @@ impl PoolState {
         &mut self.accounts[place]
     }
 
-    fn is_suspected(&self, account: QueueId) -> bool {
-        self.accounts.get(account.index()).is_some_and(|account| account.suspicion.is_some())
+    fn is_unavailable(&self, account: QueueId) -> bool {
+        self.accounts.get(account.index()).is_some_and(|account| account.unavailable_reason.is_some())
     }
 
     /// The number of bytes to reserve for a batch that will need `expected` and has `held` already.
     fn room_ahead(&self, expected: usize, held: usize, account: QueueId, total: usize) -> usize {
-        if self.is_suspected(account) {
+        if self.is_unavailable(account) {
             return 0;
         }
         let most = total / AHEAD_PART / self.accounts_in_use.max(1);
@@ -304,10 +304,10 @@ impl PoolState {
         charge
     }
 
-    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of suspected accounts.
+    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of unavailable accounts.
     fn take(&mut self, bytes: usize, account: QueueId, share: usize) -> bool {
         let nobody_before =
-            self.waiters.is_empty() && (self.parked.is_empty() || !self.is_suspected(account));
+            self.waiters.is_empty() && (self.parked.is_empty() || !self.is_unavailable(account));
         let taken = nobody_before && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
         if taken {
             self.charge(bytes, account);
@@ -315,9 +315,11 @@ impl PoolState {
         taken
     }
 
-    /// Whether the share of the suspected accounts allows these bytes. If they use nothing, a record always fits, whatever its size.
+    /// Whether the share of the unavailable accounts allows these bytes. If they use nothing, a record always fits, whatever its size.
     fn may_hold(&self, bytes: usize, account: QueueId, share: usize) -> bool {
-        !self.is_suspected(account) || self.suspected_bytes == 0 || self.suspected_bytes + bytes <= share
+        !self.is_unavailable(account)
+            || self.unavailable_bytes == 0
+            || self.unavailable_bytes + bytes <= share
     }
 
     fn charge(&mut self, bytes: usize, account: QueueId) {
@@ -326,8 +328,8 @@ impl PoolState {
         let begins = *held == 0 && bytes > 0;
         *held += bytes;
         self.accounts_in_use += usize::from(begins);
-        if self.is_suspected(account) {
-            self.suspected_bytes += bytes;
+        if self.is_unavailable(account) {
+            self.unavailable_bytes += bytes;
         }
     }
 
@@ -340,30 +342,30 @@ impl PoolState {
         let ends = *held > 0 && *held <= bytes;
         *held = held.saturating_sub(bytes);
         self.accounts_in_use -= usize::from(ends);
-        if self.is_suspected(account) {
-            self.suspected_bytes = self.suspected_bytes.saturating_sub(bytes);
+        if self.is_unavailable(account) {
+            self.unavailable_bytes = self.unavailable_bytes.saturating_sub(bytes);
         }
     }
 
-    /// Moves the waiters whose accounts are no longer suspected to the normal queue.
+    /// Moves the waiters whose accounts are no longer unavailable to the normal queue.
     fn unpark_freed(&mut self) {
-        if self.parked.iter().all(|waiter| self.is_suspected(waiter.account)) {
+        if self.parked.iter().all(|waiter| self.is_unavailable(waiter.account)) {
             return;
         }
         // This is rare: only when a broker responds again.
         let parked = std::mem::take(&mut self.parked);
-        let (suspected, free): (VecDeque<_>, VecDeque<_>) =
-            parked.into_iter().partition(|waiter| self.is_suspected(waiter.account));
-        self.parked = suspected;
+        let (unavailable, free): (VecDeque<_>, VecDeque<_>) =
+            parked.into_iter().partition(|waiter| self.is_unavailable(waiter.account));
+        self.parked = unavailable;
         self.waiters.extend(free);
     }
 
-    /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of a suspected account for which there is
+    /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of an unavailable account for which there is
     /// memory.
     fn next_waiter(&mut self, share: usize) -> Option<&Waiter> {
         if self.waiters.is_empty()
             && let Some(first) = self.parked.pop_front_if(|first| {
-                let may_hold = self.suspected_bytes == 0 || self.suspected_bytes + first.needed <= share;
+                let may_hold = self.unavailable_bytes == 0 || self.unavailable_bytes + first.needed <= share;
                 may_hold && self.free >= as_i64(first.needed)
             })
         {
@@ -525,9 +527,9 @@ impl MemoryWait {
         self.waiter.needed
     }
 
-    /// The reason why the partition's records cannot be sent, if it waits for the share of suspected accounts.
-    pub fn suspicion(&self) -> Option<Arc<str>> {
-        self.pool.suspicion(self.waiter.account)
+    /// The reason why the partition's records cannot be sent, if it waits for the share of unavailable accounts.
+    pub fn unavailable_reason(&self) -> Option<Arc<str>> {
+        self.pool.unavailable_reason(self.waiter.account)
     }
 }
 
@@ -614,7 +616,7 @@ fn charge_for(bytes: usize) -> usize {
 /// The unused buffers, grouped by size.
 #[derive(Debug, Default)]
 struct SpareBuffers {
-    by_charge: BTreeMap<usize, OneSize>,
+    by_charge: BTreeMap<usize, SizeClass>,
     /// The total capacity of the buffers.
     bytes: usize,
     /// The number of calls of `take`.
@@ -622,7 +624,7 @@ struct SpareBuffers {
 }
 
 #[derive(Debug, Default)]
-struct OneSize {
+struct SizeClass {
     buffers: Vec<Vec<u8>>,
     /// The value of `take_count` when a batch last needed this size.
     wanted_at: u64,
@@ -679,9 +681,9 @@ mod tests {
     use super::*;
 
     /// A pool of 1,000 bytes. The leader of partition 0 does not respond, so partition 0 may use only 400.
-    fn suspected() -> Arc<BufferPool> {
+    fn unavailable() -> Arc<BufferPool> {
         let pool = Arc::new(BufferPool::new(1_000, 400));
-        pool.set_suspected(&[(QueueId(0), "broker 1 does not answer".into())].into());
+        pool.set_unavailable(&[(QueueId(0), "broker 1 does not answer".into())].into());
         pool
     }
 
@@ -691,7 +693,7 @@ mod tests {
 
     #[test]
     fn accumulator_28_released_memory_wakes_all_waiters_it_fits() {
-        let pool = suspected();
+        let pool = unavailable();
         let large = pool.try_reserve(400, QueueId(0)).expect("the share");
         let mut waits: Vec<_> = (0..5).map(|_| pool.wait(100, QueueId(0), false)).collect();
         assert!(waits.iter_mut().all(|wait| poll(wait).is_pending()), "the share is used up");
@@ -724,7 +726,7 @@ mod tests {
     #[test]
     fn batch_for_a_silent_broker_reserves_no_expected_size() {
         let pool = Arc::new(BufferPool::new(40 << 10, 40 << 10));
-        pool.set_suspected(&[(QueueId(7), "broker 1".into())].into());
+        pool.set_unavailable(&[(QueueId(7), "broker 1".into())].into());
         let memory = pool.try_reserve_batch(100, 30_000, QueueId(7)).expect("free");
         assert_eq!(memory.bytes(), 1 << 10);
     }

@@ -58,7 +58,7 @@ pub enum AppendError {
         "{reason}, and the memory for records to such brokers is full ({share} bytes, \
          `milena.suspect.memory.percent` of `buffer.memory`); the record waited {waited:?} for {needed} bytes"
     )]
-    SuspectedMemoryFull {
+    UnavailableMemoryFull {
         /// Which broker does not respond.
         reason: Arc<str>,
         /// The requested bytes.
@@ -82,7 +82,7 @@ impl From<AppendError> for Error {
             AppendError::RecordTooLarge { .. } => (ErrorKind::RecordTooLarge, Fault::Caller),
             AppendError::NegativeTimestamp(_) => (ErrorKind::Refused, Fault::Caller),
             AppendError::BufferFull { .. } => (ErrorKind::BufferFull, Fault::Environment),
-            AppendError::SuspectedMemoryFull { .. } => (ErrorKind::BufferFull, Fault::Peer),
+            AppendError::UnavailableMemoryFull { .. } => (ErrorKind::BufferFull, Fault::Peer),
             AppendError::Closed => (ErrorKind::Closed, Fault::Caller),
             AppendError::UnknownPartition { topic, partition, .. } => {
                 let unknown = Self::new(ErrorKind::UnknownPartition, Fault::Caller, error.clone());

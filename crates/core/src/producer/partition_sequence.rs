@@ -11,7 +11,7 @@ use super::ProduceError;
 use super::batch_state::{Action, BatchEvent};
 use super::completion::Outcome;
 use super::policy::{Guarantee, Policy};
-use super::producer_batch::{LeftBehind, ProducerBatch, ProducerIdentity, Sequence};
+use super::producer_batch::{FormerTopicSequence, ProducerBatch, ProducerIdentity, Sequence};
 use super::producer_state::ProducerState;
 use crate::metadata::Metadata;
 use crate::network::NodeId;
@@ -41,7 +41,7 @@ pub(crate) struct PartitionSequence {
     /// number. If the first batch failed and the second one was written, the first could only be written after it.
     pub(crate) is_probing: bool,
     /// The former topic that the current sequence belongs to, if the topic was created again.
-    leaving: Option<Uuid>,
+    former_topic_id: Option<Uuid>,
     /// Whether a batch of this sequence was sent in a request without topic ids (Produce 12 or older).
     pub(crate) was_sent_by_name: bool,
     /// The sequences of former topics. Outdated metadata may return to one of them.
@@ -88,8 +88,8 @@ impl PartitionSequence {
     }
 
     /// Whether the sequence belongs to a topic that was deleted and created again.
-    pub(crate) fn has_left_its_topic(&self) -> bool {
-        self.leaving.is_some()
+    pub(crate) fn belongs_to_former_topic(&self) -> bool {
+        self.former_topic_id.is_some()
     }
 
     /// Assigns sequence numbers to a batch before it is sent for the first time.
@@ -109,11 +109,11 @@ impl PartitionSequence {
 
     /// Handles the acknowledgement of the batch with this `order`. The leader now expects the sequence number after it. Returns the
     /// highest `order` that was acknowledged in this sequence.
-    pub(crate) fn acknowledged(&mut self, order: u64, node: NodeId, now: Instant) -> u64 {
+    pub(crate) fn note_acknowledgement(&mut self, order: u64, node: NodeId, now: Instant) -> u64 {
         self.leader_check = None;
         let highest = self.last_acknowledgement.map_or(order, |last| last.order.max(order));
         self.last_acknowledgement = Some(Acknowledgement { node, at: now, order: highest });
-        if self.unresolved.is_some_and(|lost| lost <= order) {
+        if self.unresolved.is_some_and(|unresolved| unresolved <= order) {
             self.unresolved = None;
         }
         highest
@@ -125,7 +125,7 @@ impl PartitionSequence {
     }
 
     /// Handles a batch that will not be sent again, although the broker may not have it.
-    pub(crate) fn lost(&mut self, batch: &ProducerBatch) {
+    pub(crate) fn mark_unresolved(&mut self, batch: &ProducerBatch) {
         // Suppose that the batch 10..=19 expires without a response. The leader now expects either 10 or 20, and we cannot tell which.
         // Reusing 10..=19 for new records would lose them if the leader has the expired batch, because it would acknowledge them as a
         // duplicate. Starting a new epoch at once is not safe either: if 20..=29 is in doubt, it could be written in both epochs.
@@ -139,12 +139,12 @@ impl PartitionSequence {
 
     /// Fails the records of a batch that may have sequence numbers.
     pub(crate) fn fail(&mut self, batch: &ProducerBatch, failure: Outcome) {
-        self.lost(batch);
+        self.mark_unresolved(batch);
         batch.complete(failure);
     }
 
     /// Marks the current sequence as unusable, because it has a gap or the partition was created again.
-    pub(crate) fn break_off(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         if self.identity.is_some() {
             self.unresolved = Some(NEVER_ACKNOWLEDGED);
         }
@@ -178,62 +178,74 @@ impl PartitionSequence {
             && metadata.has_response_from_another(node, check.version)
     }
 
-    /// Handles a partition whose topic was created again: the topic id changes from `left` to `id`, and the log is a new one (field_10).
+    /// Handles a partition whose topic was created again: the topic id changes from `former` to `id`, and the log is a new one (field_10).
     ///
     /// The sequence ends with its topic only if all of its batches were addressed to that topic's id. A request with the name reaches
     /// whichever topic has the name, so the new log may have a batch before the producer has heard of the new id. With new sequence numbers,
     /// that batch would be written again. So such a sequence goes on, as in Java: the new leader either knows it, or accepts any start.
     pub(crate) fn change_topic(
         &mut self,
-        left: Uuid,
+        former: Uuid,
         id: Uuid,
         waiting: &mut VecDeque<ProducerBatch>,
         policy: Policy,
     ) {
         if self.was_sent_by_name && policy.guarantee == Guarantee::Idempotent {
             self.is_probing = true;
-        } else if !left.is_zero() && self.identity.is_some() {
-            self.leaving = self.leaving.or(Some(left));
-            self.break_off();
+        } else if !former.is_zero() && self.identity.is_some() {
+            self.former_topic_id = self.former_topic_id.or(Some(former));
+            self.invalidate();
         }
         if self.identity.is_none() {
-            self.take_up_again(id, waiting, policy);
+            self.restore_former_sequence(id, waiting, policy);
         }
     }
 
     /// Remembers the sequence of a former topic. If the metadata was only outdated and returns to that topic, the waiting batches must use
     /// their old sequence numbers, because they may already be written there.
-    fn leave_behind(&mut self, topic_id: Uuid, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
+    fn save_former_sequence(
+        &mut self,
+        topic_id: Uuid,
+        waiting: &mut VecDeque<ProducerBatch>,
+        policy: Policy,
+    ) {
         let Some(identity) = self.identity else { return };
         if self.former_topics.len() == FORMER_TOPICS_MAX {
             let (forgotten, ..) = self.former_topics.remove(0);
             for batch in &mut *waiting {
-                batch.left_behind.retain(|left| left.topic_id != forgotten);
+                batch.former_sequences.retain(|former| former.topic_id != forgotten);
             }
         }
         self.former_topics.push((topic_id, identity, self.next));
         for batch in waiting {
             if let Some(sequence) = batch.sequence {
                 let (attempted_epoch, state) = (batch.attempted_epoch, batch.state());
-                batch.left_behind.push(LeftBehind { topic_id, sequence, attempted_epoch, state });
+                batch.former_sequences.push(FormerTopicSequence {
+                    topic_id,
+                    sequence,
+                    attempted_epoch,
+                    state,
+                });
             }
             batch.apply(BatchEvent::TopicReplaced, policy);
         }
     }
 
     /// Continues with the sequence of a former topic, if the metadata has returned to it.
-    fn take_up_again(&mut self, id: Uuid, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
-        let Some(place) = self.former_topics.iter().position(|(left, ..)| *left == id) else { return };
+    fn restore_former_sequence(&mut self, id: Uuid, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
+        let Some(place) = self.former_topics.iter().position(|(former, ..)| *former == id) else { return };
         let (_, identity, next) = self.former_topics.remove(place);
         self.identity = Some(identity);
         self.next = next;
         self.is_probing = true;
         for batch in waiting {
-            let Some(place) = batch.left_behind.iter().position(|left| left.topic_id == id) else { continue };
-            let left = batch.left_behind.remove(place);
-            batch.sequence = Some(left.sequence);
-            (batch.attempted_topic, batch.attempted_epoch) = (id, left.attempted_epoch);
-            batch.apply(BatchEvent::TopicRestored(left.state), policy);
+            let Some(place) = batch.former_sequences.iter().position(|former| former.topic_id == id) else {
+                continue;
+            };
+            let former = batch.former_sequences.remove(place);
+            batch.sequence = Some(former.sequence);
+            (batch.attempted_topic, batch.attempted_epoch) = (id, former.attempted_epoch);
+            batch.apply(BatchEvent::TopicRestored(former.state), policy);
         }
     }
 
@@ -249,13 +261,15 @@ impl PartitionSequence {
         policy: Policy,
         state: &mut ProducerState,
     ) {
-        if !self.is_unresolved() || (self.leaving.is_none() && waiting.iter().any(ProducerBatch::is_in_doubt))
+        if !self.is_unresolved()
+            || (self.former_topic_id.is_none() && waiting.iter().any(ProducerBatch::is_in_doubt))
         {
             return;
         }
-        let (leaving, acknowledgement) = (self.leaving.take(), self.last_acknowledgement.take());
-        match (leaving, acknowledgement) {
-            (Some(left), _) => self.leave_behind(left, waiting, policy),
+        let (former_topic_id, acknowledgement) =
+            (self.former_topic_id.take(), self.last_acknowledgement.take());
+        match (former_topic_id, acknowledgement) {
+            (Some(former), _) => self.save_former_sequence(former, waiting, policy),
             (None, Some(acknowledgement)) => handle_overtaken(waiting, acknowledgement.order, policy),
             (None, None) => {}
         }
@@ -267,8 +281,8 @@ impl PartitionSequence {
         for batch in &mut *waiting {
             batch.sequence = None;
         }
-        if leaving.is_some() {
-            self.take_up_again(topic_id, waiting, policy);
+        if former_topic_id.is_some() {
+            self.restore_former_sequence(topic_id, waiting, policy);
         }
     }
 }

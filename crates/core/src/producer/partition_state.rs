@@ -24,7 +24,7 @@ pub(crate) struct Partitions(Vec<Option<PartitionState>>);
 
 /// The reason why no batch of a partition can be sent now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Blocked {
+pub(crate) enum BlockReason {
     /// It waits for an event, such as a response or a producer id.
     UntilEvent,
     /// It waits for a batch's backoff.
@@ -191,24 +191,24 @@ impl PartitionState {
     }
 
     /// The reason why no batch can be sent now. Does not check whether the node is ready.
-    pub(crate) fn blocked(&self, policy: Policy, now: Instant) -> Option<Blocked> {
+    pub(crate) fn blocked(&self, policy: Policy, now: Instant) -> Option<BlockReason> {
         let in_flight = self.in_flight.len();
         if self.awaits_addition || (policy.guarantee == Guarantee::Ordered && in_flight > 0) {
-            return Some(Blocked::UntilEvent);
+            return Some(BlockReason::UntilEvent);
         }
         if policy.is_idempotent() && in_flight > 0 {
             // A broker without the batches in flight to another broker would only report a gap.
             let elsewhere = self.in_flight_node() != self.leader;
             if elsewhere || self.sequence.is_probing || in_flight >= IDEMPOTENT_IN_FLIGHT_MAX {
-                return Some(Blocked::UntilEvent);
+                return Some(BlockReason::UntilEvent);
             }
         }
         let Some((_, first)) = self.next_waiting() else {
-            return self.sequence.is_unresolved().then_some(Blocked::UntilEvent);
+            return self.sequence.is_unresolved().then_some(BlockReason::UntilEvent);
         };
         // A new leader does not have to wait for the backoff after the old leader's failure (KIP-951).
         let new_leader = first.attempted_epoch.is_some() && self.leader_epoch > first.attempted_epoch;
-        (now < first.retry_at && !new_leader).then_some(Blocked::Until(first.retry_at))
+        (now < first.retry_at && !new_leader).then_some(BlockReason::Until(first.retry_at))
     }
 
     /// The waiting batch to send next, with its index. While the sequence is unresolved, only batches in doubt are sent.

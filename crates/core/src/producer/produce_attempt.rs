@@ -8,7 +8,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::PartitionProduceResponse;
 
 use super::ProduceError;
-use super::batch_state::{Action, AttemptOutcome, BatchEvent, BatchSize, BrokerError, Circumstances};
+use super::batch_state::{Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError};
 use super::buffer_pool::BufferPool;
 use super::completion::Outcome;
 use super::error::encoding_fault;
@@ -100,7 +100,7 @@ impl PartitionState {
                     Some(failures) => context.now + context.backoff.clone().after(failures),
                     None => context.now,
                 };
-                self.sequence.break_off();
+                self.sequence.invalidate();
                 self.requeue(batch);
             }
             Action::Split => {
@@ -121,7 +121,7 @@ impl PartitionState {
         action
     }
 
-    fn circumstances(&self, batch: &ProducerBatch, context: &AttemptContext<'_>) -> Circumstances {
+    fn circumstances(&self, batch: &ProducerBatch, context: &AttemptContext<'_>) -> BatchContext {
         let size = if !batch.can_split() {
             BatchSize::SingleRecord
         } else if batch.size() > context.batch_size {
@@ -129,7 +129,7 @@ impl PartitionState {
         } else {
             BatchSize::Normal
         };
-        Circumstances {
+        BatchContext {
             attempts: batch.attempts.saturating_sub(batch.early_attempts.count()),
             size,
             has_expired: batch.is_complete(),
@@ -142,7 +142,7 @@ impl PartitionState {
         // Batches go one at a time until none is left before an acknowledged one. The leader remembers its last five batches, including
         // those that are no longer in flight. Suppose that it has written batches 1 and 2, but has acknowledged only 2. If the retry of 1 were
         // in flight with 3 to 6 and failed again, the leader could no longer recognise it as a duplicate (idempotence_34).
-        let highest = self.sequence.acknowledged(batch.order, node, now);
+        let highest = self.sequence.note_acknowledgement(batch.order, node, now);
         self.sequence.is_probing &= self.has_batch_before(highest);
         batch.complete(outcome);
     }
@@ -173,7 +173,7 @@ impl PartitionState {
         context: &AttemptContext<'_>,
     ) {
         // Fewer records leave a gap before the next batch.
-        self.sequence.break_off();
+        self.sequence.invalidate();
         if let Outcome::Refused { code, records } = &failure
             && let Ok(valid) = batch.remove_invalid(*code, records, context.compression_level, context.pool)
         {

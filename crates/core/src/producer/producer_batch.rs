@@ -37,7 +37,7 @@ pub(crate) struct Sequence {
 /// The state of a batch for a former topic. A topic that was deleted and created again has a new log and new
 /// sequence numbers.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LeftBehind {
+pub(crate) struct FormerTopicSequence {
     pub(crate) topic_id: Uuid,
     pub(crate) sequence: Sequence,
     pub(crate) attempted_epoch: Option<i32>,
@@ -68,7 +68,7 @@ pub(crate) struct ProducerBatch {
     /// Private, so that only [`apply`](Self::apply) changes it. A batch with some of the records of another one inherits its state.
     state: BatchState,
     /// The states for former topics, at most one for each topic that the partition remembers.
-    pub(crate) left_behind: Vec<LeftBehind>,
+    pub(crate) former_sequences: Vec<FormerTopicSequence>,
 }
 
 /// The attempts of a batch at a time when Kafka's producer would still wait for an earlier one. They do not use up `retries` (unhealthy_67).
@@ -139,7 +139,7 @@ impl ProducerBatch {
             attempted_epoch: None,
             attempted_topic: Uuid::ZERO,
             state: BatchState::NotWritten,
-            left_behind: Vec::new(),
+            former_sequences: Vec::new(),
         }
     }
 
@@ -326,7 +326,7 @@ impl ProducerBatch {
             completer.complete(Outcome::Failed(super::ProduceError::Closed));
         }
         let body = Body::Sealed { bytes: bytes.clone(), sequence: *sequence };
-        Self { completer, body, left_behind: self.left_behind.clone(), ..*self }
+        Self { completer, body, former_sequences: self.former_sequences.clone(), ..*self }
     }
 }
 

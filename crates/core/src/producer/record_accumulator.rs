@@ -70,7 +70,7 @@ impl RecordAccumulator {
     /// Creates an empty accumulator. `signal` wakes the driver. `seed` initializes the choice of sticky
     /// partitions.
     pub fn new(config: &ProducerConfig, signal: Arc<Signal>, seed: u64) -> Self {
-        let pool = Arc::new(BufferPool::new(config.buffer_memory, config.suspect_memory()));
+        let pool = Arc::new(BufferPool::new(config.buffer_memory, config.unavailable_memory_limit()));
         Self {
             sticky_size: if config.partitioner_round_robin { 0 } else { config.batch_size },
             max_request_size: config.max_request_size,

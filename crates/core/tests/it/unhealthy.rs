@@ -46,7 +46,7 @@ fn send_for(
     test: &mut Test,
     time: Duration,
     partitions: &[i32],
-    under_way: &mut Vec<Sent>,
+    in_flight: &mut Vec<Sent>,
 ) -> Vec<(i32, Duration)> {
     let end = test.harness.now + time;
     let mut took = Vec::new();
@@ -54,11 +54,11 @@ fn send_for(
         for &partition in partitions {
             let value = format!("{:?}", test.harness.now);
             let delivery = test.send_now(partition, &value);
-            under_way.push(Sent { at: test.harness.now, partition, delivery });
+            in_flight.push(Sent { at: test.harness.now, partition, delivery });
         }
         test.harness.advance(ms(10));
         let now = test.harness.now;
-        under_way.retain_mut(|sent| {
+        in_flight.retain_mut(|sent| {
             let Some(outcome) = sent.delivery.result() else { return true };
             outcome.expect("nothing fails here");
             took.push((sent.partition, now - sent.at));
@@ -87,21 +87,21 @@ fn assert_in_order(test: &mut Test, partition: i32) {
 #[test]
 fn unhealthy_35_and_36_only_partitions_of_a_dead_host_wait() {
     let mut test = three(config());
-    let mut under_way = Vec::new();
-    let before = send_for(&mut test, secs(2), &[0, 1, 2], &mut under_way);
+    let mut in_flight = Vec::new();
+    let before = send_for(&mut test, secs(2), &[0, 1, 2], &mut in_flight);
     assert!(longest(&before, &[0, 1, 2]) <= ms(20), "healthy");
     host_down(&mut test, 3);
     let died_at = test.harness.now;
-    let during = send_for(&mut test, secs(10), &[0, 1, 2], &mut under_way);
+    let during = send_for(&mut test, secs(10), &[0, 1, 2], &mut in_flight);
     assert!(longest(&during, &[0, 1]) <= ms(20), "the others do not notice");
-    assert!(under_way.iter().all(|sent| sent.partition == 2) && under_way.len() > 990);
+    assert!(in_flight.iter().all(|sent| sent.partition == 2) && in_flight.len() > 990);
     test.harness.peer.cluster.move_leader("t", 2, 1);
     let moved_at = test.harness.now;
-    let after = send_for(&mut test, secs(1), &[0, 1, 2], &mut under_way);
+    let after = send_for(&mut test, secs(1), &[0, 1, 2], &mut in_flight);
     assert!(longest(&after, &[2]) <= moved_at - died_at + ms(500), "half a second after the move");
     assert!(longest(&after, &[0, 1]) <= ms(20));
-    send_for(&mut test, secs(1), &[], &mut under_way);
-    assert!(under_way.is_empty());
+    send_for(&mut test, secs(1), &[], &mut in_flight);
+    assert!(in_flight.is_empty());
     for partition in 0..3 {
         assert_in_order(&mut test, partition);
     }
@@ -112,12 +112,12 @@ fn unhealthy_36_leader_requests_avoid_suspects_and_are_limited() {
     let mut test = three(config());
     host_down(&mut test, 3);
     let died_at = test.harness.now;
-    let mut under_way = Vec::new();
-    send_for(&mut test, secs(20), &[0, 1, 2], &mut under_way);
-    let suspected_at = died_at + ms(500);
+    let mut in_flight = Vec::new();
+    send_for(&mut test, secs(20), &[0, 1, 2], &mut in_flight);
+    let unresponsive_at = died_at + ms(500);
     let later = |api| {
         let asked = test.harness.peer.asked(api);
-        asked.into_iter().filter(|request| request.at > suspected_at).collect::<Vec<_>>()
+        asked.into_iter().filter(|request| request.at > unresponsive_at).collect::<Vec<_>>()
     };
     let metadata = later(ApiKey::Metadata);
     assert!(metadata.iter().all(|request| request.broker != 3), "a suspect is asked nothing");
@@ -130,13 +130,13 @@ fn unhealthy_36_leader_requests_avoid_suspects_and_are_limited() {
 fn unhealthy_36_second_suspect_adds_no_metadata_requests() {
     let mut test = Test::warm(config(), 4, &[1, 2, 3, 4]);
     let began_at = test.harness.now;
-    let mut under_way = Vec::new();
+    let mut in_flight = Vec::new();
     // Three brokers are suspected within one interval, as if leaders waited for the same slow follower.
     for broker in 2..=4 {
         host_down(&mut test, broker);
-        send_for(&mut test, ms(80), &[0, 1, 2, 3], &mut under_way);
+        send_for(&mut test, ms(80), &[0, 1, 2, 3], &mut in_flight);
     }
-    send_for(&mut test, secs(3), &[0, 1, 2, 3], &mut under_way);
+    send_for(&mut test, secs(3), &[0, 1, 2, 3], &mut in_flight);
     let asked = test.harness.peer.asked(ApiKey::Metadata);
     let asked: Vec<Instant> =
         asked.into_iter().map(|request| request.at).filter(|at| *at > began_at).collect();
@@ -181,19 +181,19 @@ fn unhealthy_36_late_response_of_the_old_leader_is_ignored() {
 #[test]
 fn unhealthy_36_returning_leader_writes_no_duplicates() {
     let mut test = three(config());
-    let mut under_way = Vec::new();
-    send_for(&mut test, ms(100), &[2], &mut under_way);
+    let mut in_flight = Vec::new();
+    send_for(&mut test, ms(100), &[2], &mut in_flight);
     for (from, to) in [(3, 1), (1, 3), (3, 2), (2, 3)] {
         test.fault(Fault::WriteAndSwallow);
-        send_for(&mut test, ms(700), &[2], &mut under_way);
+        send_for(&mut test, ms(700), &[2], &mut in_flight);
         host_down(&mut test, from);
         test.harness.peer.cluster.move_leader("t", 2, to);
-        send_for(&mut test, ms(1_500), &[2], &mut under_way);
+        send_for(&mut test, ms(1_500), &[2], &mut in_flight);
         host_up(&mut test, from);
-        send_for(&mut test, secs(1), &[2], &mut under_way);
+        send_for(&mut test, secs(1), &[2], &mut in_flight);
     }
-    send_for(&mut test, secs(40), &[], &mut under_way);
-    assert!(under_way.is_empty());
+    send_for(&mut test, secs(40), &[], &mut in_flight);
+    assert!(in_flight.is_empty());
     assert_in_order(&mut test, 2);
     test.settle();
 }
@@ -233,8 +233,8 @@ fn unhealthy_36_leader_with_an_older_epoch_can_acknowledge_but_not_deny() {
 #[test]
 fn unhealthy_36_gap_reported_by_a_former_leader_is_ignored() {
     let mut test = three(config());
-    let mut under_way = Vec::new();
-    send_for(&mut test, ms(100), &[2], &mut under_way);
+    let mut in_flight = Vec::new();
+    send_for(&mut test, ms(100), &[2], &mut in_flight);
     test.logs.borrow_mut().produced.clear();
     // Broker 1 was the leader in epoch 1, and broker 3 is the leader again in epoch 2. Broker 1 does not know this yet, and broker 2 learns
     // it late.
@@ -330,17 +330,17 @@ fn unhealthy_36_batches_without_sequences_stay_by_default() {
 #[test]
 fn unhealthy_36_slow_broker_keeps_its_batches() {
     let mut test = three(config());
-    let mut under_way = Vec::new();
+    let mut in_flight = Vec::new();
     let began_at = test.harness.now;
     for _ in 0..20 {
         // Like a garbage collection that stops the broker for 700 ms.
         test.harness.peer.broker(3).delay = ms(700);
-        send_for(&mut test, ms(700), &[0, 1, 2], &mut under_way);
+        send_for(&mut test, ms(700), &[0, 1, 2], &mut in_flight);
         test.harness.peer.broker(3).delay = Duration::ZERO;
-        send_for(&mut test, ms(300), &[0, 1, 2], &mut under_way);
+        send_for(&mut test, ms(300), &[0, 1, 2], &mut in_flight);
     }
-    send_for(&mut test, secs(5), &[], &mut under_way);
-    assert!(under_way.is_empty());
+    send_for(&mut test, secs(5), &[], &mut in_flight);
+    assert!(in_flight.is_empty());
     let asked = test.harness.peer.asked(ApiKey::Metadata);
     let asked = asked.iter().filter(|request| request.at > began_at).count();
     assert!(asked <= 80, "{asked} in 20 s");
@@ -431,7 +431,7 @@ fn unhealthy_37_suspected_broker_cannot_use_all_memory() {
     let pool = Arc::clone(test.shared.accumulator().pool());
     assert!(pool.free() >= pool.total() / 2 - (2 << 10), "{} of {}", pool.free(), pool.total());
     assert!(kept.len() > 20, "half of the memory is used");
-    assert_eq!(wait.suspicion().as_deref(), Some("broker 3 (b3:9092) does not answer"));
+    assert_eq!(wait.unavailable_reason().as_deref(), Some("broker 3 (b3:9092) does not answer"));
     assert!(!pool.has_waiters(), "it waits alone");
     // Records for the other brokers are not affected, and may use the rest.
     for _ in 0..500 {

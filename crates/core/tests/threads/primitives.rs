@@ -52,7 +52,8 @@ fn accumulator_28_pool_neither_loses_nor_invents_memory() {
         spawn(move || {
             for _ in 0..draw(3) {
                 pause();
-                driver.set_suspected(&(0..draw(3) as u32).map(|id| (QueueId(id), "silent".into())).collect());
+                driver
+                    .set_unavailable(&(0..draw(3) as u32).map(|id| (QueueId(id), "silent".into())).collect());
             }
             if one_in(4) {
                 driver.close();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::group::ReaderRight;
+use milena_core::consumer::group::ReaderPermission;
 
 use super::{GroupConsumer, GroupControl, PollGuard};
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
@@ -126,16 +126,19 @@ impl PartitionReader {
     ///
     /// The future does not borrow the reader, so it can wait beside [`poll`](Self::poll), or in another task.
     pub fn revoked(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.wait_for_right(|right| right != ReaderRight::Read)
+        self.wait_for_right(|right| right != ReaderPermission::Read)
     }
 
     /// Completes when the partition may have another owner, so that commits fail. Cancel your work. It also completes when the consumer is
     /// closed, and when the reader is dropped.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.wait_for_right(|right| right == ReaderRight::Nothing)
+        self.wait_for_right(|right| right == ReaderPermission::Nothing)
     }
 
-    fn wait_for_right(&self, is_awaited: fn(ReaderRight) -> bool) -> impl Future<Output = ()> + Send + use<> {
+    fn wait_for_right(
+        &self,
+        is_awaited: fn(ReaderPermission) -> bool,
+    ) -> impl Future<Output = ()> + Send + use<> {
         let (control, partition) = (self.control.clone(), self.partition.clone());
         let is_dropped = Arc::clone(&self.is_dropped);
         async move {

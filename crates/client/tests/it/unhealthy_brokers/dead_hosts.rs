@@ -19,13 +19,13 @@ async fn unhealthy_36_new_leader_gets_records_without_a_timeout() -> TestResult 
     }
     let sick = led_by(&cluster, 3);
     let gone = cluster.black_hole(3)?;
-    let mut under_way = Vec::new();
+    let mut in_flight = Vec::new();
     for number in 100..600 {
         for partition in 0..3 {
-            under_way.push(send(&producer, partition, number).await?);
+            in_flight.push(send(&producer, partition, number).await?);
         }
     }
-    for delivery in under_way {
+    for delivery in in_flight {
         acknowledged(delivery).await?;
     }
     assert_ne!(cluster.leader(TOPIC, sick), Some(3), "a new leader must have acknowledged the records");
@@ -53,12 +53,12 @@ async fn unhealthy_36_resumed_leader_writes_no_duplicates() -> TestResult {
     for _ in 0..3 {
         let leader = cluster.leader(TOPIC, partition).ok_or("no leader")?;
         cluster.pause(leader)?;
-        let mut under_way = Vec::new();
+        let mut in_flight = Vec::new();
         for _ in 0..200 {
-            under_way.push(send(&producer, partition, sent).await?);
+            in_flight.push(send(&producer, partition, sent).await?);
             sent += 1;
         }
-        for delivery in under_way {
+        for delivery in in_flight {
             acknowledged(delivery).await?;
         }
         assert_ne!(cluster.leader(TOPIC, partition), Some(leader));
@@ -158,11 +158,11 @@ async fn unhealthy_38_keyless_records_avoid_a_permanently_dead_host() -> TestRes
     suspected(&producer, 3).await?;
     let value = vec![b'x'; 500];
     for round in 0..20 {
-        let mut under_way = Vec::new();
+        let mut deliveries = Vec::new();
         for _ in 0..100 {
-            under_way.push(producer.send(Record::to(TOPIC).value(&value)).await?);
+            deliveries.push(producer.send(Record::to(TOPIC).value(&value)).await?);
         }
-        for delivery in under_way {
+        for delivery in deliveries {
             let metadata = tokio::time::timeout(LIMIT, delivery).await??;
             assert_ne!(metadata.partition, sick, "round {round}");
         }

@@ -166,7 +166,7 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
         producer.metadata().take_refreshes();
         let begun = Instant::now();
         cluster.pause(SLOW)?;
-        let under_way = send_all(&producer, ALL, sent + 20..sent + 50).await?;
+        let in_flight = send_all(&producer, ALL, sent + 20..sent + 50).await?;
         // The minimum for a suspicion is half a second. Each fourth stall is longer, so that more requests
         // are allowed.
         let length = STEP * if stall % 4 == 3 { 6 } else { 2 };
@@ -174,7 +174,7 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
             asked_because(&producer, |reason| matches!(reason, RefreshReason::Unresponsive(_))).await?;
         }
         cluster.resume(SLOW)?;
-        all_acknowledged(under_way).await?;
+        all_acknowledged(in_flight).await?;
         sent += 50;
         let (answered, allowed) = (observer.take(), steps(begun.elapsed()));
         let asked = answered.iter().filter(|response| response.is_metadata()).count();
@@ -225,9 +225,9 @@ async fn reach_5_faults_cause_no_loss_duplicate_or_reordering() -> TestResult {
         let is_replaced = |cluster: &EmbeddedCluster| {
             cluster.leader(TOPIC, 0).is_some_and(|leader| leader != victim) || is_irreplaceable(cluster)
         };
-        let mut under_way = Vec::new();
+        let mut in_flight = Vec::new();
         let mut more = async || {
-            under_way.extend(send_all(&producer, PARTITIONS, sent..sent + 100).await?);
+            in_flight.extend(send_all(&producer, PARTITIONS, sent..sent + 100).await?);
             sent += 100;
             Ok::<(), Error>(())
         };
@@ -276,7 +276,7 @@ async fn reach_5_faults_cause_no_loss_duplicate_or_reordering() -> TestResult {
             }
         }
         more().await?;
-        all_acknowledged(under_way).await.map_err(|error| format!("{scenario}: {error}"))?;
+        all_acknowledged(in_flight).await.map_err(|error| format!("{scenario}: {error}"))?;
         let is_whole = |cluster: &EmbeddedCluster| {
             PARTITIONS.into_iter().all(|partition| cluster.isr(TOPIC, partition).len() == 3)
         };

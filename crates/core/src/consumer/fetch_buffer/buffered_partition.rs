@@ -18,14 +18,14 @@ use crate::error::Error;
     clippy::large_enum_variant,
     reason = "nearly all values are batches, which a box would only make slower"
 )]
-pub(super) enum Received {
+pub(super) enum BufferedItem {
     /// Batches with the broker that they came from.
     Batches(NodeId, FetchedBatches),
     EndReached(i64),
     Failed(Error),
 }
 
-impl Received {
+impl BufferedItem {
     pub(super) fn batches(&self) -> Option<&FetchedBatches> {
         if let Self::Batches(_, fetched) = self { Some(fetched) } else { None }
     }
@@ -86,7 +86,7 @@ pub(super) struct UnreadRecords {
     pub(super) current_node: NodeId,
     /// Whether the reader verifies the next `current`, without the lock.
     pub(super) is_verifying: bool,
-    pub(super) queue: VecDeque<Received>,
+    pub(super) queue: VecDeque<BufferedItem>,
     /// The size of `queue`.
     pub(super) bytes: usize,
 }
@@ -96,7 +96,7 @@ pub(super) struct UnreadRecords {
 pub(super) struct LogBounds {
     pub(super) start_offset: i64,
     pub(super) high_watermark: Option<i64>,
-    /// The offset of the last [`Received::EndReached`].
+    /// The offset of the last [`BufferedItem::EndReached`].
     pub(super) reported_end: Option<i64>,
 }
 
@@ -160,7 +160,7 @@ impl BufferedPartition {
     }
 
     /// Returns the verified batches and the position in them, if records are left.
-    pub(super) fn rest(&self) -> Option<(&FetchedBatches, i64)> {
+    pub(super) fn remaining_batches(&self) -> Option<(&FetchedBatches, i64)> {
         let current = self.unread.current.as_ref()?;
         let offset = match &self.reader.lease {
             Some(lease) => lease.next_offset(),
@@ -172,7 +172,7 @@ impl BufferedPartition {
     /// Takes the next part of the verified batches. A stream moves the position itself, as it returns the records.
     pub(super) fn take_part(&mut self, max_records: i64, is_stream: bool) -> Option<FetchedBatches> {
         self.end_lease();
-        let (current, offset) = self.rest()?;
+        let (current, offset) = self.remaining_batches()?;
         let mut part = current.part(offset, max_records);
         part.origin.id = self.offsets.origin().id;
         if is_stream {
@@ -200,7 +200,7 @@ impl BufferedPartition {
     }
 
     pub(super) fn has_unread(&self) -> bool {
-        self.rest().is_some() || self.unread.is_verifying || !self.unread.queue.is_empty()
+        self.remaining_batches().is_some() || self.unread.is_verifying || !self.unread.queue.is_empty()
     }
 
     /// Moves the position after the last record that a stream has returned. Each request for a record counts as a poll.
@@ -226,14 +226,16 @@ impl UnreadRecords {
     pub(super) fn push(&mut self, node: NodeId, fetched: FetchedBatches, config: &ConsumerConfig) {
         self.bytes += fetched.size;
         match self.queue.back_mut() {
-            Some(Received::Batches(source, last)) if *source == node && last.can_append(&fetched, config) => {
+            Some(BufferedItem::Batches(source, last))
+                if *source == node && last.can_append(&fetched, config) =>
+            {
                 last.append(fetched);
             }
-            _ => self.queue.push_back(Received::Batches(node, fetched)),
+            _ => self.queue.push_back(BufferedItem::Batches(node, fetched)),
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<Received> {
+    pub(super) fn pop(&mut self) -> Option<BufferedItem> {
         let received = self.queue.pop_front()?;
         self.bytes -= received.batches().map_or(0, |fetched| fetched.size);
         Some(received)

@@ -2,7 +2,7 @@
 
 use milena_protocol::Uuid;
 
-use super::buffered_partition::{PartitionHealth, Received};
+use super::buffered_partition::{BufferedItem, PartitionHealth};
 use super::{BufferState, FetchBuffer, NodeShare};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::fetched_batches::SparseResponses;
@@ -36,7 +36,7 @@ impl FetchBuffer {
             }
             let is_new_end = is_at_end && buffered.log.reported_end.replace(end) != Some(end);
             if is_new_end {
-                buffered.unread.queue.push_back(Received::EndReached(end));
+                buffered.unread.queue.push_back(BufferedItem::EndReached(end));
             }
             if has_batches {
                 let share = state.nodes.entry(node).or_default();
@@ -66,7 +66,7 @@ impl FetchBuffer {
             if ![health, PartitionHealth::Failed].contains(&buffered.health) {
                 let was_empty = !buffered.has_unread();
                 buffered.health = health;
-                buffered.unread.queue.push_back(Received::Failed(error));
+                buffered.unread.queue.push_back(BufferedItem::Failed(error));
                 state.wake_reader(partition, was_empty);
             }
         });
@@ -86,7 +86,7 @@ impl FetchBuffer {
             };
             if buffered.has_unread() {
                 let empty = FetchedBatches::empty(partition.clone(), topic_id, position);
-                buffered.unread.queue.push_back(Received::Batches(NodeId::MIN, empty));
+                buffered.unread.queue.push_back(BufferedItem::Batches(NodeId::MIN, empty));
             } else {
                 buffered.move_to(position, topic_id, &mut state.last_id);
                 // The session may have to commit this start.
@@ -176,7 +176,7 @@ impl BufferState {
 
     fn held_batches(&mut self) -> impl Iterator<Item = &mut FetchedBatches> {
         self.partitions.values_mut().flat_map(|buffered| {
-            let queued = buffered.unread.queue.iter_mut().filter_map(Received::batches_mut);
+            let queued = buffered.unread.queue.iter_mut().filter_map(BufferedItem::batches_mut);
             buffered.unread.current.iter_mut().chain(queued)
         })
     }

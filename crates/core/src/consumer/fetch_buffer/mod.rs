@@ -24,7 +24,7 @@ use crate::cluster::{NodeId, TopicPartition};
 use crate::error::Error;
 use crate::invariant::CHECKED_PARTITIONS_MAX;
 use crate::sync::Mutex;
-use buffered_partition::{BufferedPartition, Received, UnreadRecords};
+use buffered_partition::{BufferedItem, BufferedPartition, UnreadRecords};
 pub use positions::PartitionStatus;
 
 /// What a reader takes from the buffer.
@@ -178,7 +178,7 @@ impl FetchBuffer {
         for (partition, buffered) in &state.partitions {
             let mut bytes = 0;
             for received in &buffered.unread.queue {
-                let Received::Batches(node, fetched) = received else { continue };
+                let BufferedItem::Batches(node, fetched) = received else { continue };
                 bytes += fetched.size;
                 *memory.entry(*node).or_default() += fetched.memory();
             }
@@ -232,8 +232,8 @@ impl BufferState {
     }
 
     /// Subtracts records that have left their queue from the share of their broker.
-    fn release(&mut self, received: &Received) {
-        let Received::Batches(node, fetched) = received else { return };
+    fn release(&mut self, received: &BufferedItem) {
+        let BufferedItem::Batches(node, fetched) = received else { return };
         let share = self.nodes.entry(*node).or_default();
         share.bytes = share.bytes.saturating_sub(fetched.memory());
         let bytes = share.bytes;

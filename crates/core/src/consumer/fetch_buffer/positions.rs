@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use milena_protocol::Uuid;
 
 use super::FetchBuffer;
-use super::buffered_partition::{BufferedPartition, Received};
+use super::buffered_partition::{BufferedItem, BufferedPartition};
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchId, FetchPosition, Handling, PartitionOffsets};
 
@@ -108,8 +108,8 @@ impl FetchBuffer {
                     ..Default::default()
                 };
             };
-            let queued = buffered.unread.queue.iter().filter_map(Received::batches);
-            let unread = queued.map(|fetched| (fetched, fetched.from)).chain(buffered.rest());
+            let queued = buffered.unread.queue.iter().filter_map(BufferedItem::batches);
+            let unread = queued.map(|fetched| (fetched, fetched.from)).chain(buffered.remaining_batches());
             PartitionStatus {
                 unread_offsets: unread
                     .clone()

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, Waker};
 
-use super::buffered_partition::{BufferedPartition, Ownership, PartitionHealth, Received};
+use super::buffered_partition::{BufferedItem, BufferedPartition, Ownership, PartitionHealth};
 use super::{BufferState, FetchBuffer, FetchOutcome};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::fetched_batches::StopPartition;
@@ -180,14 +180,14 @@ impl BufferState {
         let (id, received) = (buffered.id, buffered.unread.pop()?);
         buffered.unread.is_verifying = received.batches().is_some();
         buffered.unread.current_node =
-            if let Received::Batches(node, _) = received { node } else { NodeId::MIN };
+            if let BufferedItem::Batches(node, _) = received { node } else { NodeId::MIN };
         self.release(&received);
         Some(match received {
-            Received::Batches(_, fetched) => NextRead::Unverified(id, fetched),
-            Received::EndReached(offset) => {
+            BufferedItem::Batches(_, fetched) => NextRead::Unverified(id, fetched),
+            BufferedItem::EndReached(offset) => {
                 NextRead::Outcome(FetchOutcome::EndReached(partition.clone(), offset))
             }
-            Received::Failed(error) => NextRead::Outcome(FetchOutcome::Failed(partition.clone(), error)),
+            BufferedItem::Failed(error) => NextRead::Outcome(FetchOutcome::Failed(partition.clone(), error)),
         })
     }
 
@@ -196,13 +196,13 @@ impl BufferState {
     fn requeue_current(&mut self, partition: &TopicPartition) {
         let buffered = self.partitions.get_mut(partition);
         let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else { return };
-        let rest = buffered.rest().map(|(current, offset)| current.rest_from(offset));
+        let rest = buffered.remaining_batches().map(|(current, offset)| current.remaining_from(offset));
         let unread = &mut buffered.unread;
         unread.current = None;
         if let Some(rest) = rest {
             self.nodes.entry(unread.current_node).or_default().bytes += rest.memory();
             unread.bytes += rest.size;
-            unread.queue.push_front(Received::Batches(unread.current_node, rest));
+            unread.queue.push_front(BufferedItem::Batches(unread.current_node, rest));
         }
     }
 
@@ -221,7 +221,7 @@ impl BufferState {
         buffered.unread.is_verifying = false;
         if let Some(error) = damage {
             buffered.health = PartitionHealth::Failed;
-            buffered.unread.queue.push_back(Received::Failed(error));
+            buffered.unread.queue.push_back(BufferedItem::Failed(error));
         }
     }
 
@@ -255,7 +255,7 @@ impl BufferState {
         let mut evicted = Vec::new();
         for (partition, buffered) in self.partitions.iter_mut() {
             if !self.own_readers.contains(partition)
-                && let Some(first) = buffered.unread.queue.iter().find_map(Received::batches)
+                && let Some(first) = buffered.unread.queue.iter().find_map(BufferedItem::batches)
             {
                 buffered.id = self.last_id.advance();
                 buffered.start = first.resumption();

@@ -45,7 +45,7 @@ const RENEWAL_INTERVAL_MAX: Duration = Duration::from_hours(1);
 
 /// What helps after a commit has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Remedy {
+enum CommitRecovery {
     Retry,
     /// A later commit may succeed, for example after a rebalance.
     NextCommit,
@@ -83,7 +83,7 @@ pub(super) struct CommitManager {
     in_flight: Option<CommitInFlight>,
     retry: RetrySchedule,
     /// The error of the last commit. None after a success.
-    last_error: Option<(Error, Remedy)>,
+    last_error: Option<(Error, CommitRecovery)>,
     auto_commit_at: Instant,
     /// Whether metadata was requested for the next auto-commit.
     has_requested_metadata: bool,
@@ -273,7 +273,7 @@ impl CommitManager {
             results.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
         {
             turn.client.metadata.request_update(RefreshReason::Stale(code));
-            return self.fail(commit, &errors::offset_refused(partition, code), Remedy::Retry, turn);
+            return self.fail(commit, &errors::offset_refused(partition, code), CommitRecovery::Retry, turn);
         }
         let error_of = |partition: &TopicPartition| match results.get(partition) {
             Some(&ErrorCode::NONE) => None,
@@ -293,9 +293,9 @@ impl CommitManager {
         }
         match commit.offsets.keys().find_map(error_of) {
             Some(error) if error.code().is_some() && !error.is_retriable() => {
-                self.note_error(&error, Remedy::None, &commit);
+                self.note_error(&error, CommitRecovery::None, &commit);
             }
-            Some(error) => self.note_error(&error, Remedy::NextCommit, &commit),
+            Some(error) => self.note_error(&error, CommitRecovery::NextCommit, &commit),
             None => self.last_error = None,
         }
         self.retry.reset();
@@ -303,10 +303,10 @@ impl CommitManager {
     }
 
     /// Logs the first of consecutive errors. If auto-commit cannot recover from it, the next poll returns it.
-    fn note_error(&mut self, error: &Error, remedy: Remedy, commit: &CommitInFlight) {
-        let is_permanent = remedy == Remedy::None;
-        let before = self.last_error.replace((error.clone(), remedy));
-        if before.is_none_or(|(_, before)| (before == Remedy::None) != is_permanent) {
+    fn note_error(&mut self, error: &Error, recovery: CommitRecovery, commit: &CommitInFlight) {
+        let is_permanent = recovery == CommitRecovery::None;
+        let before = self.last_error.replace((error.clone(), recovery));
+        if before.is_none_or(|(_, before)| (before == CommitRecovery::None) != is_permanent) {
             tracing::warn!(group = self.config.group_id, %error, "a commit has failed");
             if commit.calls.is_empty() && is_permanent {
                 self.channel.fail(error.clone());
@@ -334,23 +334,23 @@ impl CommitManager {
             code == ErrorCode::STALE_MEMBER_EPOCH && self.config.protocol == GroupProtocol::Consumer;
         let is_retriable =
             code.is_retriable() || gets_new_epoch && is_member && (group.is_revoking || self.is_closing);
-        let remedy = match code {
-            _ if is_retriable => Remedy::Retry,
-            ErrorCode::GROUP_AUTHORIZATION_FAILED => Remedy::None,
-            _ => Remedy::NextCommit,
+        let recovery = match code {
+            _ if is_retriable => CommitRecovery::Retry,
+            ErrorCode::GROUP_AUTHORIZATION_FAILED => CommitRecovery::None,
+            _ => CommitRecovery::NextCommit,
         };
-        self.fail(commit, &errors::commit_refused(&self.config.group_id, code), remedy, turn);
+        self.fail(commit, &errors::commit_refused(&self.config.group_id, code), recovery, turn);
     }
 
     fn fail(
         &mut self,
         mut commit: CommitInFlight,
         error: &Error,
-        remedy: Remedy,
+        recovery: CommitRecovery,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        self.note_error(error, remedy, &commit);
-        let is_retriable = remedy == Remedy::Retry;
+        self.note_error(error, recovery, &commit);
+        let is_retriable = recovery == CommitRecovery::Retry;
         let failed = commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
         failed.for_each(|mut call| call.slot.complete(Err(error.clone())));
         commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
@@ -419,9 +419,10 @@ impl RequestManager<ConsumerState> for CommitManager {
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
             Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {
-                let remedy = if is_temporary(&failure) { Remedy::Retry } else { Remedy::None };
+                let recovery =
+                    if is_temporary(&failure) { CommitRecovery::Retry } else { CommitRecovery::None };
                 let error = Error::from_failure(failure, turn.client.metadata.cluster());
-                return self.fail(commit, &error, remedy, turn);
+                return self.fail(commit, &error, recovery, turn);
             }
         };
         match results.values().copied().find(is_of_group) {

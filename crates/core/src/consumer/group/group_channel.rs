@@ -145,7 +145,7 @@ impl ChannelState {
         !self.is_member && !self.subscription.is_new
     }
 
-    pub(super) fn reader_right(&self, partition: &TopicPartition) -> Option<ReaderRight> {
+    pub(super) fn reader_right(&self, partition: &TopicPartition) -> Option<ReaderPermission> {
         self.readers.as_ref()?.right(partition)
     }
 }
@@ -299,7 +299,9 @@ impl GroupChannel {
     pub(super) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         let mut state = self.lock();
         if let Some(readers) = &state.readers {
-            return partitions.iter().any(|partition| readers.right(partition) == Some(ReaderRight::Commit));
+            return partitions
+                .iter()
+                .any(|partition| readers.right(partition) == Some(ReaderPermission::Commit));
         }
         let is_being_handled = self.buffer.is_being_handled(partitions);
         state.polls.wakes_driver |= is_being_handled;
@@ -332,7 +334,10 @@ impl GroupChannel {
     /// Returns no more records of these partitions. Their offsets can still be committed.
     pub(super) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.revoke(partitions);
-        self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Commit));
+        self.lock()
+            .readers
+            .iter_mut()
+            .for_each(|readers| readers.revoke(partitions, ReaderPermission::Commit));
         self.wake_held_readers();
         self.reader_rights.notify(usize::MAX);
     }
@@ -341,7 +346,10 @@ impl GroupChannel {
     pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.remove(partitions);
         self.lock().released.clear();
-        self.lock().readers.iter_mut().for_each(|readers| readers.revoke(partitions, ReaderRight::Nothing));
+        self.lock()
+            .readers
+            .iter_mut()
+            .for_each(|readers| readers.revoke(partitions, ReaderPermission::Nothing));
         self.reader_rights.notify(usize::MAX);
     }
 
@@ -372,7 +380,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// What a reader may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReaderRight {
+pub enum ReaderPermission {
     /// It reads and commits.
     Read,
     /// The partition is revoked, and the rebalance waits for the reader.
@@ -390,7 +398,7 @@ pub(super) struct PartitionReaders {
     waiting: BTreeSet<TopicPartition>,
     /// Partitions that need a reader from the given time on.
     delayed: BTreeSet<(Instant, TopicPartition)>,
-    readers: BTreeMap<TopicPartition, ReaderRight>,
+    readers: BTreeMap<TopicPartition, ReaderPermission>,
 }
 
 impl PartitionReaders {
@@ -404,13 +412,13 @@ impl PartitionReaders {
     }
 
     /// Ends the reading of partitions. Their readers keep at most `right`.
-    pub(super) fn revoke(&mut self, partitions: &BTreeSet<TopicPartition>, right: ReaderRight) {
+    pub(super) fn revoke(&mut self, partitions: &BTreeSet<TopicPartition>, right: ReaderPermission) {
         self.delayed.retain(|(_, partition)| !partitions.contains(partition));
         for partition in partitions {
             self.assigned.remove(partition);
             self.waiting.remove(partition);
             if let Some(reader) =
-                self.readers.get_mut(partition).filter(|reader| **reader != ReaderRight::Nothing)
+                self.readers.get_mut(partition).filter(|reader| **reader != ReaderPermission::Nothing)
             {
                 *reader = right;
             }
@@ -422,14 +430,14 @@ impl PartitionReaders {
     }
 
     /// Returns what the reader of a partition may do. None if the partition has no reader.
-    pub(super) fn right(&self, partition: &TopicPartition) -> Option<ReaderRight> {
+    pub(super) fn right(&self, partition: &TopicPartition) -> Option<ReaderPermission> {
         self.readers.get(partition).copied()
     }
 
     /// Returns the partition for a new reader.
     pub(super) fn start_reader(&mut self) -> Option<TopicPartition> {
         let partition = self.waiting.pop_first()?;
-        self.readers.insert(partition.clone(), ReaderRight::Read);
+        self.readers.insert(partition.clone(), ReaderPermission::Read);
         Some(partition)
     }
 

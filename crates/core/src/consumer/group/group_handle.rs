@@ -10,7 +10,7 @@ use milena_protocol::Uuid;
 use super::classic_membership::ClassicMembership;
 use super::commit_manager::{CommitCall, CommitManager, OffsetsToCommit, to_commit};
 use super::consumer_membership::ConsumerMembership;
-use super::group_channel::{ChannelState, GroupChannel, PartitionReaders, ReaderRight, StreamPoll};
+use super::group_channel::{ChannelState, GroupChannel, PartitionReaders, ReaderPermission, StreamPoll};
 use super::offset_fetch_manager::{CommittedCall, OffsetFetchManager};
 use super::{
     CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata, GroupProtocol,
@@ -19,7 +19,7 @@ use super::{
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
 use crate::consumer::{
-    CommitOccasion, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset,
+    CommitTrigger, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset,
     PartitionOffsets, RecordOrigin, StartAt, errors,
 };
 use crate::error::{Error, Result};
@@ -361,7 +361,7 @@ impl GroupHandle {
     ) -> Poll<Option<Result<FetchedBatches>>> {
         // First, so that a revocation after the next check wakes the reader.
         let readable = self.poll_readable(cx, now);
-        if self.channel.lock().reader_right(partition) != Some(ReaderRight::Read) {
+        if self.channel.lock().reader_right(partition) != Some(ReaderPermission::Read) {
             return Poll::Ready(None);
         }
         ready!(readable);
@@ -369,9 +369,9 @@ impl GroupHandle {
     }
 
     /// Returns what the reader of a partition may do now.
-    pub fn reader_right(&self, partition: &TopicPartition) -> ReaderRight {
+    pub fn reader_right(&self, partition: &TopicPartition) -> ReaderPermission {
         let state = self.channel.lock();
-        state.reader_right(partition).filter(|_| !state.is_closed).unwrap_or(ReaderRight::Nothing)
+        state.reader_right(partition).filter(|_| !state.is_closed).unwrap_or(ReaderPermission::Nothing)
     }
 
     /// Returns a future that completes when a reader of any partition loses a right, or ends.
@@ -439,7 +439,7 @@ impl GroupHandle {
             Some((partition.clone(), position, topic_id))
         };
         let has_old_reader =
-            |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderRight::Nothing);
+            |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderPermission::Nothing);
         let offsets: RecordOffsets = match scope {
             CommitScope::All => {
                 if let Some(RebalanceEvent::Lost(lost)) = state.events.front()
@@ -537,7 +537,7 @@ impl GroupHandle {
     pub fn stored_offset(
         &self,
         partition: &TopicPartition,
-        occasion: CommitOccasion,
+        occasion: CommitTrigger,
     ) -> Option<(OffsetAndMetadata, RecordOrigin)> {
         self.consumer.buffer.with_offsets(partition, |offsets| {
             let (stored, metadata) = offsets.stored_offset(occasion)?;

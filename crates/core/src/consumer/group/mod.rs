@@ -28,7 +28,7 @@ mod transact_loop;
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};
 pub use commit_manager::{CommitMode, CommitScope, OffsetsByPartition, RecordOffsets};
 pub use consumer_protocol::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
-pub use group_channel::{GroupEvent, GroupMembershipOperation, ReaderRight, RebalanceEvent};
+pub use group_channel::{GroupEvent, GroupMembershipOperation, ReaderPermission, RebalanceEvent};
 pub use group_config::{GroupConfig, GroupProtocol};
 pub use group_handle::{GroupHandle, PendingCommit, PendingCommitted};
 pub(super) use group_requests::{is_temporary, to_millis};

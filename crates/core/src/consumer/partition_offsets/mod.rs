@@ -55,7 +55,7 @@ impl Handling {
 
 /// Why the stored offsets are committed with [`Handling::Librdkafka`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CommitOccasion {
+pub enum CommitTrigger {
     /// The timer of auto-commit. It leaves out an offset that the group already has.
     Timer,
     /// A call of the program.
@@ -402,12 +402,12 @@ impl PartitionOffsets {
 
     /// Returns the stored offset with its metadata, for librdkafka's commits. It must not undo a higher commit of the program, unless the
     /// partition has gone back behind that commit since, or the assignment ends.
-    pub(super) fn stored_offset(&self, occasion: CommitOccasion) -> Option<(FetchPosition, &str)> {
+    pub(super) fn stored_offset(&self, occasion: CommitTrigger) -> Option<(FetchPosition, &str)> {
         let stored = self.handled?;
         let has_gone_back = self.restart.is_some() && offset_of(self.restart) < self.committed;
         let is_included = match (occasion, Some(stored.offset).cmp(&self.committed)) {
-            (CommitOccasion::Unassignment, _) | (_, Ordering::Greater) => true,
-            (_, Ordering::Equal) => occasion == CommitOccasion::Call,
+            (CommitTrigger::Unassignment, _) | (_, Ordering::Greater) => true,
+            (_, Ordering::Equal) => occasion == CommitTrigger::Call,
             (_, Ordering::Less) => has_gone_back,
         };
         is_included.then_some((stored, &self.metadata))

@@ -93,7 +93,7 @@ impl Acknowledgement {
     }
 
     /// Why it must not be sent. One ended lock would make all acknowledgements of its partition in the request fail.
-    pub(super) fn wait_reason(&self, now: Instant) -> Option<Error> {
+    pub(super) fn lock_error(&self, now: Instant) -> Option<Error> {
         let expiry = || (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE));
         self.source.loss.get().cloned().or_else(expiry)
     }

@@ -84,24 +84,24 @@ impl ShareFetcher {
 
     /// Passes new acknowledgements to their sessions, and fails those that can no longer succeed.
     fn queue_acknowledgements(&mut self, new: Vec<Acknowledgement>, turn: &ShareTurn<'_>) {
-        let mut hopeless = Vec::new();
+        let mut unsendable = Vec::new();
         for one in new {
             self.sessions
                 .get_mut(&one.source.node)
-                .map_or(&mut hopeless, |session| &mut session.queue)
+                .map_or(&mut unsendable, |session| &mut session.queue)
                 .push(one);
         }
         for session in self.sessions.values_mut() {
-            hopeless.extend(session.queue.extract_if(.., |one| one.wait_reason(turn.now).is_some()));
+            unsendable.extend(session.queue.extract_if(.., |one| one.lock_error(turn.now).is_some()));
             // A commit must not wait for a silent broker that is no longer the leader.
             if let Some(request) = session.in_flight.as_mut().filter(|request| turn.now >= request.overdue_at)
             {
-                hopeless
+                unsendable
                     .extend(request.acknowledgements.extract_if(.., |one| one.source.loss.get().is_some()));
             }
         }
-        let ends = hopeless.into_iter().map(|one| {
-            let error = one.wait_reason(turn.now).unwrap_or_else(|| RequestFailure::Closed.into());
+        let ends = unsendable.into_iter().map(|one| {
+            let error = one.lock_error(turn.now).unwrap_or_else(|| RequestFailure::Closed.into());
             (one, Err(error))
         });
         complete(ends.collect(), turn);

@@ -31,7 +31,7 @@ use crate::network::{RequestOwner, RequestToken};
 use crate::producer::completion::{IncompleteBatches, Outcome};
 use crate::producer::open_batch::AppendTimes;
 use crate::producer::partition_queue::PartitionQueue;
-use crate::producer::partition_state::{Blocked, InFlightBatch, PartitionState};
+use crate::producer::partition_state::{BlockReason, InFlightBatch, PartitionState};
 use crate::producer::policy::{Guarantee, Policy};
 use crate::producer::produce_attempt::{AttemptContext, AttemptResult};
 use crate::producer::producer_batch::ProducerBatch;
@@ -323,7 +323,7 @@ impl Producer {
     /// Like `Sender::drain_partition`.
     fn after_send(&self, setup: &Setup) -> Option<Self> {
         let place = self.partition.next_waiting().map(|(place, _)| place);
-        let is_blocked = self.partition.blocked(setup.policy, NOW) == Some(Blocked::UntilEvent);
+        let is_blocked = self.partition.blocked(setup.policy, NOW) == Some(BlockReason::UntilEvent);
         if is_blocked || (place.is_none() && self.next_batch == BATCHES.len()) {
             return None;
         }

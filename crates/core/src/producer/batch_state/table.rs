@@ -17,15 +17,15 @@ const RETRIES: u32 = 3;
 type Row = [(BatchState, Action); 4];
 
 /// The first attempt of the partition's oldest batch.
-const USUAL: Circumstances = Circumstances {
+const USUAL: BatchContext = BatchContext {
     attempts: 1,
     size: BatchSize::Normal,
     has_expired: false,
     follows_pending_batch: false,
     has_old_epoch: false,
 };
-const LAST_RETRY_LEFT: Circumstances = Circumstances { attempts: RETRIES, ..USUAL };
-const NO_RETRY_LEFT: Circumstances = Circumstances { attempts: RETRIES + 1, ..USUAL };
+const LAST_RETRY_LEFT: BatchContext = BatchContext { attempts: RETRIES, ..USUAL };
+const NO_RETRY_LEFT: BatchContext = BatchContext { attempts: RETRIES + 1, ..USUAL };
 
 const ACKNOWLEDGED: Row = [(Acknowledged, Complete); 4];
 const SPLIT: Row = [(NotWritten, Split), (PieceInDoubt, Split), (PieceInDoubt, Split), (Denied, Split)];
@@ -57,7 +57,7 @@ fn error(code: Code) -> BrokerError {
     BrokerError { code, names_some_records: false, has_log_start_offset: true, is_leader_confirmed: true }
 }
 
-fn refused(error: BrokerError, circumstances: Circumstances) -> BatchEvent {
+fn refused(error: BrokerError, circumstances: BatchContext) -> BatchEvent {
     BatchEvent::Attempt(AttemptOutcome::Error(error), circumstances)
 }
 
@@ -128,7 +128,7 @@ fn attempt_without_an_error_code_has_its_row() {
         (AttemptOutcome::Acknowledged, USUAL, ACKNOWLEDGED),
         (AttemptOutcome::NotSent, USUAL, unchanged(Fail)),
         (no_response(false), LAST_RETRY_LEFT, in_doubt(Retry)),
-        (no_response(false), Circumstances { size: BatchSize::Grown, ..USUAL }, in_doubt(Retry)),
+        (no_response(false), BatchContext { size: BatchSize::Grown, ..USUAL }, in_doubt(Retry)),
         (no_response(false), NO_RETRY_LEFT, in_doubt(Fail)),
         (no_response(true), NO_RETRY_LEFT, in_doubt(Retry)),
     ] {
@@ -144,7 +144,7 @@ fn retries_limit_errors_that_are_about_the_batch_itself() {
     check(&GUARANTEES, event(Code::REQUEST_TIMED_OUT, NO_RETRY_LEFT), in_doubt(Fail));
     check(&GUARANTEES, event(Code::MESSAGE_TOO_LARGE, NO_RETRY_LEFT), SPLIT);
     check(&[Guarantee::Idempotent], event(Code::OUT_OF_ORDER_SEQUENCE_NUMBER, NO_RETRY_LEFT), DENIED);
-    let concurrent = |attempts| event(Code::CONCURRENT_TRANSACTIONS, Circumstances { attempts, ..USUAL });
+    let concurrent = |attempts| event(Code::CONCURRENT_TRANSACTIONS, BatchContext { attempts, ..USUAL });
     check(&[Guarantee::Transactional], concurrent(CONCURRENT_RETRIES), unchanged(Retry));
     check(&[Guarantee::Transactional], concurrent(CONCURRENT_RETRIES + 1), unchanged(Fail));
     check(&GUARANTEES[..3], concurrent(RETRIES + 1), unchanged(Fail));
@@ -152,7 +152,7 @@ fn retries_limit_errors_that_are_about_the_batch_itself() {
 
 #[test]
 fn accumulator_27_expired_batch_is_never_sent_again() {
-    let expired = Circumstances { has_expired: true, ..USUAL };
+    let expired = BatchContext { has_expired: true, ..USUAL };
     check(&GUARANTEES, BatchEvent::Attempt(AttemptOutcome::Acknowledged, expired), ACKNOWLEDGED);
     check(&GUARANTEES, refused(error(Code::NOT_ENOUGH_REPLICAS), expired), unchanged(Fail));
     check(&GUARANTEES, refused(error(Code::REQUEST_TIMED_OUT), expired), in_doubt(Fail));
@@ -160,7 +160,7 @@ fn accumulator_27_expired_batch_is_never_sent_again() {
 
 #[test]
 fn idempotence_62_sequence_error_is_a_denial_only_for_the_oldest_batch_at_the_real_leader() {
-    let behind = Circumstances { follows_pending_batch: true, ..USUAL };
+    let behind = BatchContext { follows_pending_batch: true, ..USUAL };
     for code in [Code::OUT_OF_ORDER_SEQUENCE_NUMBER, Code::UNKNOWN_PRODUCER_ID] {
         check(&GUARANTEES[2..], refused(error(code), behind), unchanged(RetryInTurn));
         let unconfirmed = refused(BrokerError { is_leader_confirmed: false, ..error(code) }, USUAL);
@@ -175,14 +175,14 @@ fn idempotence_62_sequence_error_is_a_denial_only_for_the_oldest_batch_at_the_re
 
 #[test]
 fn batch_of_an_old_epoch_is_renumbered_unless_it_is_in_doubt() {
-    let event = refused(error(Code::INVALID_PRODUCER_EPOCH), Circumstances { has_old_epoch: true, ..USUAL });
+    let event = refused(error(Code::INVALID_PRODUCER_EPOCH), BatchContext { has_old_epoch: true, ..USUAL });
     check(&[Guarantee::Idempotent], event, by_doubt(StartNewEpoch, Fail));
     check(&[Guarantee::Unordered, Guarantee::Ordered, Guarantee::Transactional], event, unchanged(Fail));
 }
 
 #[test]
 fn accumulator_26_size_decides_whether_a_refused_batch_is_split() {
-    let sized = |code, size| refused(error(code), Circumstances { size, ..USUAL });
+    let sized = |code, size| refused(error(code), BatchContext { size, ..USUAL });
     for code in [Code::MESSAGE_TOO_LARGE, Code::RECORD_LIST_TOO_LARGE] {
         check(&GUARANTEES, sized(code, BatchSize::SingleRecord), unchanged(Fail));
         check(&GUARANTEES, sized(code, BatchSize::Grown), SPLIT);

@@ -17,7 +17,7 @@ use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
 use crate::producer::compression_job::BatchCompression;
 use crate::producer::error::encoding_fault;
-use crate::producer::partition_state::{Blocked, PartitionState};
+use crate::producer::partition_state::{BlockReason, PartitionState};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_metrics::{record_request, traffic_of};
 use crate::producer::size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead};
@@ -32,7 +32,7 @@ const LAST_VERSION_WITH_NAMES: i16 = 12;
 const FIRST_VERSION_OF_TV2: i16 = 12;
 
 /// A batch to send, with its bytes.
-struct Drained {
+struct DrainedBatch {
     queue: QueueId,
     batch: ProducerBatch,
     bytes: Bytes,
@@ -56,9 +56,9 @@ impl Sender {
     fn connect_ready(&mut self, turn: &mut ProducerTurn<'_>) {
         let (network, now) = (&mut turn.client.network, turn.now);
         let nodes: Vec<NodeId> = self.routes.nodes.keys().copied().collect();
-        let pressure = self.pressure();
+        let urgency = self.urgency();
         for node in nodes {
-            if self.is_ready(node, network, pressure, now) && !network.ready(node, now) {
+            if self.is_ready(node, network, urgency, now) && !network.ready(node, now) {
                 self.wake_at = self.wake_at.min(network.poll_delay(node, now));
             }
         }
@@ -70,7 +70,7 @@ impl Sender {
         if network.is_unresponsive(node) {
             return self.probe(node, network, now);
         }
-        while self.is_ready(node, &turn.client.network, self.pressure(), now) {
+        while self.is_ready(node, &turn.client.network, self.urgency(), now) {
             let network = &mut turn.client.network;
             if !(network.ready(node, now) && network.can_send(node, now)) {
                 self.wake_at = self.wake_at.min(network.poll_delay(node, now));
@@ -115,14 +115,14 @@ impl Sender {
 
     /// Takes one batch of each partition of the node, as far as its `SizeController` allows. Skips blocked partitions. The first batch is taken
     /// whatever its size. The next call starts with the next partition, or with the first one that had no space.
-    fn drain(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) -> Vec<Drained> {
+    fn drain(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) -> Vec<DrainedBatch> {
         let Some(queue) = self.routes.nodes.get(&node) else {
             bug!("broker {node} is ready, but has no partitions");
             return Vec::new();
         };
         let count = queue.partitions.len();
         let start = queue.next;
-        let mut drained: Vec<Drained> = Vec::with_capacity(count);
+        let mut drained: Vec<DrainedBatch> = Vec::with_capacity(count);
         let (limits, controller) = (self.settings.limits, turn.client.network.sizes(node));
         let batch_limit = limits.sent_batch(controller);
         let body_limit = controller.produce_sizes(limits.bounds).request;
@@ -157,7 +157,7 @@ impl Sender {
             match self.drain_partition(id, room, batch_limit, turn) {
                 Ok(Some((batch, bytes))) => {
                     (size, overhead, last_topic) = (size + bytes.len(), overhead + added, topic_address);
-                    drained.push(Drained { queue: id, batch, bytes });
+                    drained.push(DrainedBatch { queue: id, batch, bytes });
                 }
                 Ok(None) => {}
                 Err(NoRoom) => {
@@ -198,7 +198,7 @@ impl Sender {
                 if first.size() > limit.bytes
                     && first.can_split()
                     && !first.completion().maybe_written()
-                    && first.left_behind.is_empty() =>
+                    && first.former_sequences.is_empty() =>
             {
                 let target = limit.before_compression(partition.compression_ratio).bytes;
                 if let Some(batch) = partition.waiting.remove(place) {
@@ -237,7 +237,7 @@ impl Sender {
         match batch.seal(accumulator.pool(), turn.state.is_transactional()) {
             Ok(bytes) => Ok(Some((batch, bytes))),
             Err(error) => {
-                partition.sequence.lost(&batch);
+                partition.sequence.mark_unresolved(&batch);
                 let (topic, partition) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
                 let (cause, fault) = (error.to_string().into(), encoding_fault(&error));
                 let error = ProduceError::Encoding { topic, partition, cause, fault };
@@ -248,7 +248,12 @@ impl Sender {
     }
 
     /// Sends the request. Returns false if the node does not accept it.
-    fn send_request(&mut self, node: NodeId, drained: Vec<Drained>, turn: &mut ProducerTurn<'_>) -> bool {
+    fn send_request(
+        &mut self,
+        node: NodeId,
+        drained: Vec<DrainedBatch>,
+        turn: &mut ProducerTurn<'_>,
+    ) -> bool {
         let (mut request, mut versions, topics) = self.produce_request(&drained);
         if turn.state.is_transactional() {
             let ProducerState { settings, transaction, .. } = &mut *turn.state;
@@ -276,12 +281,12 @@ impl Sender {
                 drained.iter().map(|drained| &drained.batch),
                 &mut turn.client.network.metrics().lock(),
             );
-            for Drained { batch, .. } in &drained {
+            for DrainedBatch { batch, .. } in &drained {
                 turn.client.network.metrics().observe(node, traffic_of(batch, turn.now));
             }
         }
         let batches = drained.len();
-        for Drained { queue, batch, .. } in drained {
+        for DrainedBatch { queue, batch, .. } in drained {
             let Some(partition) = self.partitions.expected_mut(queue) else { continue };
             let Some(token) = sent else {
                 partition.requeue(batch);
@@ -296,12 +301,12 @@ impl Sender {
         sent.is_some()
     }
 
-    fn produce_request(&self, drained: &[Drained]) -> (ProduceRequest, VersionRange, Vec<SentTopic>) {
+    fn produce_request(&self, drained: &[DrainedBatch]) -> (ProduceRequest, VersionRange, Vec<SentTopic>) {
         let mut topics: Vec<TopicProduceData> = Vec::new();
         let mut sent: Vec<SentTopic> = Vec::new();
         let mut places: HashMap<&str, usize, FixedState> = HashMap::default();
         let mut versions = ProduceRequest::VERSIONS;
-        for Drained { queue: id, bytes, .. } in drained {
+        for DrainedBatch { queue: id, bytes, .. } in drained {
             let Some(PartitionState { queue, topic_id, .. }) = self.partitions.expected(*id) else {
                 continue;
             };
@@ -346,14 +351,14 @@ fn ready_size(batch_size: usize, in_flight: usize) -> usize {
 
 /// Whether to send all batches now, whatever their size and age.
 #[derive(Clone, Copy, Debug)]
-struct Pressure(bool);
+struct DrainUrgency(bool);
 
 /// Decides which nodes have batches to send now (Kafka: `RecordAccumulator.ready`).
 impl Sender {
     /// True if a caller waits for memory, a flush or a commit, or the producer is closing.
-    fn pressure(&self) -> Pressure {
+    fn urgency(&self) -> DrainUrgency {
         let accumulator = &self.accumulator;
-        Pressure(
+        DrainUrgency(
             self.is_draining
                 || self.is_committing
                 || accumulator.is_flushing()
@@ -362,7 +367,13 @@ impl Sender {
     }
 
     /// Whether the node has a batch to send now. If not, sets `wake_at` to the time when it will have one.
-    fn is_ready(&mut self, node: NodeId, network: &NetworkClient, pressure: Pressure, now: Instant) -> bool {
+    fn is_ready(
+        &mut self,
+        node: NodeId,
+        network: &NetworkClient,
+        urgency: DrainUrgency,
+        now: Instant,
+    ) -> bool {
         let (settings, mut wake_at) = (self.settings, self.wake_at);
         let in_flight = network.in_flight(node);
         let queue = self.routes.nodes.get(&node);
@@ -379,9 +390,9 @@ impl Sender {
         for partition in ids.iter().filter_map(|id| self.partitions.expected(*id)) {
             work::count(1);
             match partition.blocked(settings.policy, now) {
-                Some(Blocked::UntilEvent) => {}
-                Some(Blocked::Until(at)) => wake_at = wake_at.min(at),
-                None => match ready_at(partition, &settings, enough, pressure, now) {
+                Some(BlockReason::UntilEvent) => {}
+                Some(BlockReason::Until(at)) => wake_at = wake_at.min(at),
+                None => match ready_at(partition, &settings, enough, urgency, now) {
                     Some(at) if at <= now => {
                         ready = true;
                         break;
@@ -403,7 +414,7 @@ fn ready_at(
     partition: &PartitionState,
     settings: &Settings,
     enough: usize,
-    Pressure(pressure): Pressure,
+    DrainUrgency(urgency): DrainUrgency,
     now: Instant,
 ) -> Option<Instant> {
     if !partition.waiting.is_empty() {
@@ -414,7 +425,7 @@ fn ready_at(
     }
     partition.queue.set_wake_size(enough.max(BATCH_HEADER_LEN + 1));
     let lingers_until = partition.queue.oldest()? + settings.linger;
-    if pressure || lingers_until <= now {
+    if urgency || lingers_until <= now {
         return Some(now);
     }
     // Take the lock only if the queue reports a full batch.

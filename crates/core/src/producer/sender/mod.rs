@@ -132,7 +132,7 @@ pub struct Sender {
     /// The queues that have become active since the last turn.
     arrivals: Vec<Arc<PartitionQueue>>,
     routes: routes::Routes,
-    suspected_memory: routes::SuspectedMemory,
+    unavailable_partitions: routes::UnavailablePartitions,
     load: routes::PartitionerLoad,
     /// At most max.in.flight.requests.per.connection requests for each node.
     in_flight: BTreeMap<RequestToken, InFlightProduce>,
@@ -179,7 +179,7 @@ impl Sender {
             active: Vec::new(),
             arrivals: Vec::new(),
             routes: routes::Routes::default(),
-            suspected_memory: routes::SuspectedMemory::default(),
+            unavailable_partitions: routes::UnavailablePartitions::default(),
             load: routes::PartitionerLoad::new(config.partitioner_adaptive),
             in_flight: BTreeMap::new(),
             next_expiry: Instant::FAR_FUTURE,
@@ -291,7 +291,7 @@ impl RequestManager<ProducerState> for Sender {
         }
         self.route(turn);
         self.update_load(&turn.client.network, now);
-        self.limit_suspected_memory(&turn.client.network);
+        self.limit_unavailable_memory(&turn.client.network);
         if !turn.state.is_transactional() || self.follow_transaction(turn) {
             self.send_all(turn);
         }

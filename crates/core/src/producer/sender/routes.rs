@@ -1,4 +1,4 @@
-//! The leaders of the active partitions, and how batches and new records avoid former, suspected and slow ones.
+//! The leaders of the active partitions, and how batches and new records avoid former, unresponsive and slow ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -230,7 +230,7 @@ impl Sender {
         }
     }
 
-    /// Checks whether a suspected broker responds again. It gets no new batches. If a response is still expected, that one decides.
+    /// Checks whether an unresponsive broker responds again. It gets no new batches. If a response is still expected, that one decides.
     /// Otherwise a new connection does, because the broker's host may have forgotten the old one.
     ///
     /// With acks=0 the connection stays: its socket may still have batches, which those on a new one would overtake (unhealthy_62).
@@ -258,31 +258,32 @@ fn may_take_back(partition: &PartitionState, retries: u32) -> bool {
 
 /// The active partitions whose records cannot be sent.
 #[derive(Debug, Default)]
-pub(super) struct SuspectedMemory {
+pub(super) struct UnavailablePartitions {
     /// The reason for each partition.
     partitions: BTreeMap<QueueId, Arc<str>>,
-    /// The inputs of `partitions`: the version of the routes, and the number of changes of suspicions.
+    /// The inputs of `partitions`: the version of the routes, and the number of changes of responsiveness.
     as_of: (u64, u64),
 }
 
 impl Sender {
-    /// Limits the memory of the partitions whose leader is suspected or missing, so that the others keep their rate (unhealthy_37).
-    pub(super) fn limit_suspected_memory(&mut self, network: &NetworkClient) {
+    /// Limits the memory of the partitions whose leader is unresponsive or missing, so that the others keep their rate (unhealthy_37).
+    pub(super) fn limit_unavailable_memory(&mut self, network: &NetworkClient) {
         if !network.has_unresponsive_node()
             && self.routes.leaderless.is_empty()
-            && self.suspected_memory.partitions.is_empty()
+            && self.unavailable_partitions.partitions.is_empty()
         {
             return;
         }
         let as_of = (self.routes.version, network.responsiveness_changes());
-        if self.suspected_memory.as_of != as_of {
-            self.suspected_memory = SuspectedMemory { partitions: self.find_suspected(network), as_of };
-            self.accumulator.pool().set_suspected(&self.suspected_memory.partitions);
+        if self.unavailable_partitions.as_of != as_of {
+            self.unavailable_partitions =
+                UnavailablePartitions { partitions: self.find_unavailable(network), as_of };
+            self.accumulator.pool().set_unavailable(&self.unavailable_partitions.partitions);
         }
     }
 
     /// The partitions whose records cannot be sent, each with the reason.
-    fn find_suspected(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
+    fn find_unavailable(&self, network: &NetworkClient) -> BTreeMap<QueueId, Arc<str>> {
         let why = |partition: &PartitionState| match partition.leader {
             Some(leader) if network.is_unresponsive(leader) => {
                 Some(format!("broker {leader} ({}) does not answer", network.address(leader)))
@@ -312,7 +313,7 @@ pub(super) struct PartitionerLoad {
     is_adaptive: bool,
     /// The topics whose partitioners currently have weights.
     topics: BTreeSet<Arc<str>>,
-    /// The number of changes of suspicions at the last update.
+    /// The number of changes of responsiveness at the last update.
     as_of: u64,
     next_at: Instant,
 }
@@ -325,21 +326,21 @@ impl PartitionerLoad {
 
 /// The queue length of each partition, for the partitioner (KIP-794, `RecordAccumulator.updatePartitionLoadStats`).
 impl Sender {
-    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are suspected or accept no requests (unhealthy_38).
+    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are unresponsive or accept no requests (unhealthy_38).
     pub(super) fn update_load(&mut self, network: &NetworkClient, now: Instant) {
-        let suspects = network.has_unresponsive_node();
-        let nothing_to_do = !suspects && (!self.load.is_adaptive || self.active.is_empty());
-        // Update immediately after a new suspicion. A record that is placed on a suspected leader stays there.
-        let suspicions = network.responsiveness_changes();
-        let is_due = now >= self.load.next_at || self.load.as_of != suspicions;
+        let has_unresponsive_node = network.has_unresponsive_node();
+        let nothing_to_do = !has_unresponsive_node && (!self.load.is_adaptive || self.active.is_empty());
+        // Update immediately when a broker becomes unresponsive. A record that is placed on an unresponsive leader stays there.
+        let changes = network.responsiveness_changes();
+        let is_due = now >= self.load.next_at || self.load.as_of != changes;
         if !is_due || (nothing_to_do && self.load.topics.is_empty()) {
             return;
         }
         let partitions = u32::try_from(self.active.len()).unwrap_or(u32::MAX);
         self.load.next_at = now + INTERVAL.max(INTERVAL_PER_PARTITION * partitions);
-        self.load.as_of = suspicions;
+        self.load.as_of = changes;
         let Some(cluster) = self.routes.cluster.clone() else { return };
-        let lengths = self.queue_lengths(suspects);
+        let lengths = self.queue_lengths(has_unresponsive_node);
         let mut loaded = BTreeSet::new();
         for (name, lengths) in &lengths {
             let Some(topic) = cluster.topic(name) else { continue };

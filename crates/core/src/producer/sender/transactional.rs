@@ -50,7 +50,7 @@ impl Sender {
             self.fail_in_flight(id, &ProduceError::TransactionAborted, false, state);
         } else if partition.sequence.is_unresolved() {
             state.transaction.needs_new_epoch = true;
-            if partition.sequence.has_left_its_topic() && state.transaction.started_at.is_some() {
+            if partition.sequence.belongs_to_former_topic() && state.transaction.started_at.is_some() {
                 let (topic, partition) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
                 let message = Some("the topic was deleted and created again".into());
                 let error =

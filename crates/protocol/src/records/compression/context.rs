@@ -6,11 +6,11 @@ pub(super) const NO_LEVEL: i32 = 0;
 
 /// The tables and buffers of a codec, and their level. Each thread keeps them for its next batch, until it ends. They are boxed because
 /// they are moved while they are used.
-pub(super) type Kept<T> = Cell<Option<(i32, Box<T>)>>;
+pub(super) type CachedContext<T> = Cell<Option<(i32, Box<T>)>>;
 
 /// Runs `work` with the context of this thread if it has this level, otherwise with a `new` context. Keeps the context for the next call.
 pub(super) fn with_kept<T, R>(
-    kept: &'static LocalKey<Kept<T>>,
+    kept: &'static LocalKey<CachedContext<T>>,
     level: i32,
     new: impl FnOnce() -> T,
     work: impl FnOnce(&mut T) -> R,
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     thread_local! {
-        static USES: Kept<u32> = const { Cell::new(None) };
+        static USES: CachedContext<u32> = const { Cell::new(None) };
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 use flate2::{Compress, Crc, Decompress, FlushCompress, FlushDecompress, Status};
 
-use super::context::{Kept, NO_LEVEL, with_kept};
+use super::context::{CachedContext, NO_LEVEL, with_kept};
 use super::{Compression, RecordsError};
 
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -26,8 +26,8 @@ const RESERVED_FLAGS: u8 = 0xe0;
 const MIN_ROOM: usize = 256;
 
 thread_local! {
-    static COMPRESS: Kept<Compress> = const { Cell::new(None) };
-    static DECOMPRESS: Kept<Decompress> = const { Cell::new(None) };
+    static COMPRESS: CachedContext<Compress> = const { Cell::new(None) };
+    static DECOMPRESS: CachedContext<Decompress> = const { Cell::new(None) };
 }
 
 pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut Vec<u8>) {

@@ -12,11 +12,11 @@ use lz4_flex::block::{
 };
 use twox_hash::XxHash32;
 
-use super::context::{Kept, NO_LEVEL, with_kept};
+use super::context::{CachedContext, NO_LEVEL, with_kept};
 use super::{Compression, RecordsError};
 
 thread_local! {
-    static TABLE: Kept<CompressTable> = const { Cell::new(None) };
+    static TABLE: CachedContext<CompressTable> = const { Cell::new(None) };
 }
 
 const MAGIC: u32 = 0x184D_2204;

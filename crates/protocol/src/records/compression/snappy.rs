@@ -5,11 +5,11 @@ use std::cell::Cell;
 
 use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 
-use super::context::{Kept, NO_LEVEL, with_kept};
+use super::context::{CachedContext, NO_LEVEL, with_kept};
 use super::{Compression, RecordsError};
 
 thread_local! {
-    static ENCODER: Kept<Encoder> = const { Cell::new(None) };
+    static ENCODER: CachedContext<Encoder> = const { Cell::new(None) };
 }
 
 /// "\x82SNAPPY\0", the version, and the oldest compatible version.

@@ -18,7 +18,7 @@ mod rust {
 
     use zstd_rs::{CompressionConfig, Compressor, Decompressor, Error, FrameHeader, MIN_LEVEL};
 
-    use super::super::context::{Kept, NO_LEVEL, with_kept};
+    use super::super::context::{CachedContext, NO_LEVEL, with_kept};
     use super::super::{Compression, RecordsError};
     use super::{DEFAULT_LEVEL, MAX_KEPT_INPUT};
 
@@ -35,8 +35,8 @@ mod rust {
     const SLACK: usize = 32;
 
     thread_local! {
-        static COMPRESSOR: Kept<Result<Compressor, Error>> = const { Cell::new(None) };
-        static DECOMPRESSOR: Kept<Decompressor> = const { Cell::new(None) };
+        static COMPRESSOR: CachedContext<Result<Compressor, Error>> = const { Cell::new(None) };
+        static DECOMPRESSOR: CachedContext<Decompressor> = const { Cell::new(None) };
     }
 
     pub(in super::super) fn compress(
@@ -150,7 +150,7 @@ mod c {
     use zstd::stream::read::Decoder;
     use zstd::zstd_safe::{DCtx, compress_bound};
 
-    use super::super::context::{Kept, NO_LEVEL, with_kept};
+    use super::super::context::{CachedContext, NO_LEVEL, with_kept};
     use super::super::{Compression, RecordsError};
     use super::{DEFAULT_LEVEL, MAX_KEPT_INPUT};
 
@@ -158,8 +158,8 @@ mod c {
     const MAX_KEPT_DECOMPRESSOR: usize = 4 * 1024 * 1024;
 
     thread_local! {
-        static COMPRESSOR: Kept<io::Result<Compressor<'static>>> = const { Cell::new(None) };
-        static DECOMPRESSOR: Kept<DCtx<'static>> = const { Cell::new(None) };
+        static COMPRESSOR: CachedContext<io::Result<Compressor<'static>>> = const { Cell::new(None) };
+        static DECOMPRESSOR: CachedContext<DCtx<'static>> = const { Cell::new(None) };
     }
 
     pub(in super::super) fn compress(

@@ -68,7 +68,7 @@ fn match_racks_together(
         };
         let Some(place) = places.iter().copied().find(fits) else { continue };
         for topic in topics.iter_mut() {
-            topic.give(place, &[id], assigned);
+            topic.assign_to(place, &[id], assigned);
         }
         if topics.iter().all(|topic| topic.remaining_quota(place) == 0) {
             places.retain(|other| *other != place);
@@ -134,7 +134,7 @@ impl<'a> TopicShares<'a> {
         (self.share + usize::from(self.larger_shares > 0)).saturating_sub(self.members[place].assigned)
     }
 
-    fn give(&mut self, place: usize, ids: &[usize], assigned: &mut [Vec<TopicPartition>]) {
+    fn assign_to(&mut self, place: usize, ids: &[usize], assigned: &mut [Vec<TopicPartition>]) {
         let member = &mut self.members[place];
         member.assigned += ids.len();
         if member.assigned > self.share {
@@ -156,7 +156,7 @@ impl<'a> TopicShares<'a> {
             let fitting = self.unassigned.iter().copied().filter(|id| fits(&self.members[place], *id));
             let ids: Vec<usize> = fitting.take(self.remaining_quota(place)).collect();
             if !ids.is_empty() {
-                self.give(place, &ids, assigned);
+                self.assign_to(place, &ids, assigned);
             }
         }
     }

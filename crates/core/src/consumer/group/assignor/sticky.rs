@@ -205,7 +205,7 @@ impl<'a> EqualShares<'a> {
             if let Some(place) = self.racks.next_near(partition, self.below_min.iter().copied(), next) {
                 let member = self.below_min[place];
                 next = place + 1;
-                if self.give(member, partition) >= self.min_share {
+                if self.assign_to(member, partition) >= self.min_share {
                     self.below_min.remove(place);
                     next = place;
                     if self.min_share < self.max_share && self.larger_shares > 0 {
@@ -219,7 +219,7 @@ impl<'a> EqualShares<'a> {
                 return true;
             };
             let member = self.at_min[place];
-            if self.give(member, partition) == self.max_share {
+            if self.assign_to(member, partition) == self.max_share {
                 self.at_min.remove(place);
                 self.larger_shares = self.larger_shares.saturating_sub(1);
                 if self.larger_shares == 0 {
@@ -240,12 +240,12 @@ impl<'a> EqualShares<'a> {
                         "the shares do not add up to the number of partitions: no member takes {partition}"
                     );
                 };
-                self.give(member, &partition);
+                self.assign_to(member, &partition);
                 continue;
             }
             next = if next < self.below_min.len() { next } else { 0 };
             let member = self.below_min[next];
-            if self.give(member, &partition) == self.min_share {
+            if self.assign_to(member, &partition) == self.min_share {
                 self.below_min.remove(next);
                 self.at_min.push_back(member);
             } else {
@@ -255,7 +255,7 @@ impl<'a> EqualShares<'a> {
     }
 
     /// Assigns a partition to a member. Returns the member's number of partitions.
-    fn give(&mut self, member: usize, partition: &TopicPartition) -> usize {
+    fn assign_to(&mut self, member: usize, partition: &TopicPartition) -> usize {
         let was_of_other = self.given_up.get(partition).is_some_and(|owner| *owner != member);
         if was_of_other || self.claims.disputed.contains(partition) {
             self.transferred.insert(partition.clone());

@@ -23,7 +23,7 @@ pub(super) fn assign(
     for (member, owned) in claims.owned.into_iter().enumerate() {
         for partition in owned {
             if balancer.wants(member, &partition.topic) && !racks.is_mismatch(member, &partition) {
-                balancer.give(member, partition);
+                balancer.assign_to(member, partition);
             } else {
                 gave_up_owned = true;
             }
@@ -121,7 +121,7 @@ impl<'a> Balancer<'a> {
     }
 
     /// Changes the owner of a partition.
-    fn give(&mut self, member: usize, partition: TopicPartition) {
+    fn assign_to(&mut self, member: usize, partition: TopicPartition) {
         if let Some(before) = self.owners.insert(partition.clone(), member) {
             self.update(before, |assigned| {
                 assigned.remove(&partition);
@@ -147,7 +147,7 @@ impl<'a> Balancer<'a> {
 
     fn assign_to_smallest(&mut self, partition: &TopicPartition, is_fit: impl Fn(usize) -> bool) -> bool {
         let member = self.smallest(partition, is_fit);
-        member.inspect(|member| self.give(*member, partition.clone())).is_some()
+        member.inspect(|member| self.assign_to(*member, partition.clone())).is_some()
     }
 
     /// Whether several members have subscribed to the topic.
@@ -207,7 +207,7 @@ impl<'a> Balancer<'a> {
                     _ => (partition.clone(), owner),
                 };
                 movements.add(&moved, from, target);
-                self.give(target, moved);
+                self.assign_to(target, moved);
                 has_moved = true;
             }
         }
