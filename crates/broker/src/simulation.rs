@@ -41,7 +41,7 @@ use crate::node::{
 use crate::replica_manager::ReplicaManager;
 use crate::tasks::TaskGate;
 use crate::tasks::world::CurrentBroker;
-pub use crate::tasks::world::{Entered, ReplicaView, World, enter};
+pub use crate::tasks::world::{ReplicaView, World, WorldGuard, enter};
 pub use crate::tasks::{BoxFuture, Stream};
 use crate::{BrokerConfig, BrokerError};
 

@@ -30,7 +30,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use self::faults::{KILLED, PAUSED, STOPPED};
 use self::runtime::ClusterRuntime;
-use self::scenario::Plays;
+use self::scenario::ScenarioHistory;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 use self::service::RunningService;
 use crate::control_plane::controller::{Controller, ControllerError, CreateTopic, TopicSelector};
@@ -101,7 +101,7 @@ pub struct EmbeddedCluster {
     intercepts: Arc<Intercepts>,
     clients: Arc<ClientTable>,
     journal: Arc<Journal>,
-    plays: Plays,
+    plays: ScenarioHistory,
     secured: Option<SecuredSetup>,
     /// Locks the directory, so that no other cluster can use it. `None` in the view of a service, which does not own the cluster.
     data_dir: Option<DataDir>,
@@ -183,7 +183,7 @@ impl EmbeddedCluster {
             intercepts: Arc::default(),
             clients: Arc::default(),
             journal: Arc::default(),
-            plays: Plays::default(),
+            plays: ScenarioHistory::default(),
             data_dir: Some(data_dir),
             runtime,
         };

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
 
-use super::{ClusterError, EmbeddedCluster, NewRecord, Plays, StoredRecord};
+use super::{ClusterError, EmbeddedCluster, NewRecord, ScenarioHistory, StoredRecord};
 use crate::BrokerError;
 use crate::faults::journal::FaultScope;
 use crate::faults::{FaultGuard, FaultyListener, Host, NetFault};
@@ -215,7 +215,7 @@ impl EmbeddedCluster {
             intercepts: Arc::clone(&self.intercepts),
             clients: Arc::clone(&self.clients),
             journal: Arc::default(),
-            plays: Plays::default(),
+            plays: ScenarioHistory::default(),
             secured: None,
             data_dir: None,
             runtime: self.runtime.handle(),

@@ -101,10 +101,10 @@ impl ControlRequestHandler {
         let _one_at_a_time = self.admit(stamp)?;
         let durable = self.registry.cluster_state();
         let topics = request.topics.iter().map(|topic| self.select_new_roles(topic, &durable));
-        let (news, mut outcomes): (Vec<_>, Vec<_>) = topics.unzip();
-        self.replica_manager.become_leader_or_follower(&news);
-        for (news, TopicOutcomes { topic, partitions }) in news.iter().zip(&mut outcomes) {
-            partitions.extend(news.partitions.iter().map(|(number, _)| {
+        let (updates, mut outcomes): (Vec<_>, Vec<_>) = topics.unzip();
+        self.replica_manager.become_leader_or_follower(&updates);
+        for (update, TopicOutcomes { topic, partitions }) in updates.iter().zip(&mut outcomes) {
+            partitions.extend(update.partitions.iter().map(|(number, _)| {
                 let now = self.replica_manager.partition(topic, *number);
                 (*number, now.err().unwrap_or(ErrorCode::NONE))
             }));
@@ -127,7 +127,7 @@ impl ControlRequestHandler {
         durable: &ClusterState,
     ) -> (LeaderAndIsrTopic, TopicOutcomes) {
         let name = topic.name.clone();
-        let mut news = LeaderAndIsrTopic { name: name.clone(), id: topic.id, partitions: Vec::new() };
+        let mut update = LeaderAndIsrTopic { name: name.clone(), id: topic.id, partitions: Vec::new() };
         let mut outcomes = TopicOutcomes { topic: name, partitions: Vec::new() };
         for (number, state) in &topic.partitions {
             let current = self.leader_epoch(&topic.name, *number);
@@ -139,10 +139,10 @@ impl ControlRequestHandler {
             } else if current.is_some_and(|current| current >= state.leader_epoch) {
                 outcomes.partitions.push((*number, ErrorCode::STALE_CONTROLLER_EPOCH));
             } else {
-                news.partitions.push((*number, state.clone()));
+                update.partitions.push((*number, state.clone()));
             }
         }
-        (news, outcomes)
+        (update, outcomes)
     }
 
     /// Stops replicas (Kafka: `ReplicaManager.stopReplicas`).

@@ -47,11 +47,12 @@ async fn handle(
         validate_only: request.validate_only,
     };
     let results = incremental_alter_configs::handle(context, incremental, rights).await.responses;
-    for ((outcome, result), removed) in response.responses.iter_mut().zip(results).zip(removed) {
+    for ((resource_response, result), removed) in response.responses.iter_mut().zip(results).zip(removed) {
         if result.error_code.is_ok() && !request.validate_only && !removed.is_empty() {
             tracing::warn!(resource = ?result.resource_name, ?removed, "AlterConfigs has removed the settings that it did not name");
         }
-        (outcome.error_code, outcome.error_message) = (result.error_code, result.error_message);
+        (resource_response.error_code, resource_response.error_message) =
+            (result.error_code, result.error_message);
     }
     response
 }

@@ -12,7 +12,7 @@ use crate::network::{ClientQuota, CloseReason, Reply};
 use crate::tasks::{BoxFuture, blocking};
 
 /// A request while it is handled.
-pub(super) type Serving = BoxFuture<'static, Result<Reply, CloseReason>>;
+pub(super) type ActiveRequest = BoxFuture<'static, Result<Reply, CloseReason>>;
 
 type ErrorResponse = fn(&mut Decoder, InterceptedCall, ErrorCode) -> Result<Option<Frame>, String>;
 type BlockingHandler = Box<dyn FnOnce(&RequestContext) -> Result<Frame, CloseReason> + Send>;
@@ -24,7 +24,7 @@ pub(super) struct ApiRow {
     /// Whether only the brokers of this cluster may send the request.
     pub(super) is_for_brokers: bool,
     /// Decodes the request's body, checks its rights, and starts to handle it.
-    pub(super) serve: fn(RequestContext, Decoder) -> Serving,
+    pub(super) serve: fn(RequestContext, Decoder) -> ActiveRequest,
     /// Creates the error response to any request of the API, without handling the request (Kafka: `AbstractRequest.getErrorResponse`).
     pub(super) error_response: ErrorResponse,
 }
@@ -34,11 +34,11 @@ pub(super) const fn up_to(versions: &RangeInclusive<i16>, max: i16) -> VersionRa
     VersionRange::new(*versions.start(), if *versions.end() > max { max } else { *versions.end() })
 }
 
-pub(super) fn reply_now(response: Result<Frame, CloseReason>) -> Serving {
+pub(super) fn reply_now(response: Result<Frame, CloseReason>) -> ActiveRequest {
     Box::pin(ready(response.map(Reply::from)))
 }
 
-pub(super) fn reply_blocking(context: RequestContext, handle: BlockingHandler) -> Serving {
+pub(super) fn reply_blocking(context: RequestContext, handle: BlockingHandler) -> ActiveRequest {
     Box::pin(async move {
         let quota = context.quota(QuotaType::Request);
         let response =

@@ -53,8 +53,8 @@ async fn handle(
         client_host: format!("/{}", context.session.address.ip()),
         may_describe: Arc::new(move |topic| rights.can_describe_topic(topic)),
     };
-    let outcome = context.broker.groups.consumer_heartbeat(heartbeat).await;
-    Ok(context.reply_later(async move { outcome.receive().await.unwrap_or_else(coordinator_error) }))
+    let pending_response = context.broker.groups.consumer_heartbeat(heartbeat).await;
+    Ok(context.reply_later(async move { pending_response.receive().await.unwrap_or_else(coordinator_error) }))
 }
 
 fn coordinator_error(error_code: ErrorCode) -> ConsumerGroupHeartbeatResponse {

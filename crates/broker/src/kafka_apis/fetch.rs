@@ -429,7 +429,7 @@ impl FetchParams {
             // This broker may have stopped serving the partition since the lookup.
             Err(code) => {
                 let code =
-                    self.broker.error_for_other_replicas(&partition.name().topic, requested.partition, code);
+                    self.broker.missing_replica_error(&partition.name().topic, requested.partition, code);
                 return refused(requested, code, result);
             }
         };

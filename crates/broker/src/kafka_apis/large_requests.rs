@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use milena_protocol::{ApiKey, Decoder};
 use tokio::sync::{Notify, Semaphore};
 
-use super::api_row::Serving;
+use super::api_row::ActiveRequest;
 use crate::network::{CloseReason, Reply};
 use crate::tasks::{BoxFuture, blocking};
 
@@ -40,7 +40,7 @@ impl LargeRequests {
     }
 
     /// Handles a request, and later creates its response, on blocking threads.
-    pub(super) async fn serve(self, serving: Serving) -> Result<Reply, CloseReason> {
+    pub(super) async fn serve(self, serving: ActiveRequest) -> Result<Reply, CloseReason> {
         Ok(match self.drive(serving).await?? {
             Reply::Now(response) => Reply::Now(response),
             Reply::Later(later) => Reply::Later(Box::pin(async move { self.drive(later).await? })),

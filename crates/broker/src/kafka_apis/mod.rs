@@ -104,7 +104,7 @@ use milena_protocol::{
 };
 use tokio::time::Instant;
 
-use self::api_row::{ApiRow, Serving, row};
+use self::api_row::{ActiveRequest, ApiRow, row};
 use self::large_requests::LargeRequests;
 use crate::configs::{DynamicSettings, QuotaType};
 use crate::control_plane::ControlRequestHandler;
@@ -280,7 +280,7 @@ impl KafkaApis {
     }
 
     /// Starts to handle a request, with its intercept and its quota.
-    fn serve(&self, row: &'static ApiRow, context: RequestContext, mut body: Decoder) -> Serving {
+    fn serve(&self, row: &'static ApiRow, context: RequestContext, mut body: Decoder) -> ActiveRequest {
         if !row.versions.contains(context.version()) {
             return Box::pin(ready(api_versions::unsupported(&context)));
         }
@@ -301,7 +301,7 @@ impl KafkaApis {
             names_topic: &|topic| selected_topics::names_topic(&context, &body, topic),
         });
         let time_quota = context.quota(QuotaType::Request);
-        let mut serving: Serving = match intercepted {
+        let mut serving: ActiveRequest = match intercepted {
             // `serve` decodes the request at once, which must happen on the blocking thread, and must count for the quota.
             None if is_large || time_quota.is_some() => Box::pin(async { (row.serve)(context, body).await }),
             None => (row.serve)(context, body),

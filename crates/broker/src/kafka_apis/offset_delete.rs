@@ -39,13 +39,13 @@ async fn handle(
         };
         let topics = asked.into_iter().map(|(name, partitions)| {
             let exists = |partition| cluster.partition(&name, partition).is_some();
-            let outcome = allowed.get(&name).copied().unwrap_or(ErrorCode::NONE);
+            let topic_error = allowed.get(&name).copied().unwrap_or(ErrorCode::NONE);
             let partitions = partitions.into_iter().map(|partition_index| OffsetDeleteResponsePartition {
                 partition_index,
                 error_code: if denied.contains(&name) {
                     ErrorCode::TOPIC_AUTHORIZATION_FAILED
                 } else if exists(partition_index) {
-                    outcome
+                    topic_error
                 } else {
                     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
                 },

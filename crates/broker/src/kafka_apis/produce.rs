@@ -31,7 +31,7 @@ use crate::configs::QuotaType;
 use crate::coordinator::runtime::ProducerInstance;
 use crate::faults::ClientActivity;
 use crate::faults::journal::{
-    ClientAction, JournalPartition, JournalRecorder, Receipt, SeenAppend, SeenResponse,
+    AcknowledgementStatus, ClientAction, JournalPartition, JournalRecorder, SeenAppend, SeenResponse,
 };
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
@@ -119,7 +119,7 @@ struct DelayedProduce {
     partition_response: usize,
     partition: Arc<Partition>,
     appended: Appended,
-    receipt: Option<Arc<Receipt>>,
+    receipt: Option<Arc<AcknowledgementStatus>>,
 }
 
 /// Waits until all in-sync replicas have the records, an error occurs, or the deadline is over. Writes the errors into the response.
@@ -139,8 +139,8 @@ async fn wait_for_replication(
     loop {
         for index in changed {
             let Some(delayed) = &waiting[index] else { continue };
-            let Some(outcome) = delayed.partition.check_enough_replicas(&delayed.appended) else { continue };
-            if let Err(code) = outcome {
+            let Some(result) = delayed.partition.check_enough_replicas(&delayed.appended) else { continue };
+            if let Err(code) = result {
                 fail_partition(response, delayed, code);
             }
             waiting[index] = None;
@@ -168,10 +168,10 @@ fn fail_partition(response: &mut ProduceResponse, delayed: &DelayedProduce, code
         receipt.fail();
     }
     let topic = response.responses.get_mut(delayed.topic);
-    if let Some(outcome) =
+    if let Some(partition_response) =
         topic.and_then(|topic| topic.partition_responses.get_mut(delayed.partition_response))
     {
-        *outcome = self::to_response(outcome.index, Err(&code.into()));
+        *partition_response = self::to_response(partition_response.index, Err(&code.into()));
     }
 }
 
@@ -186,9 +186,11 @@ fn add_leader_hints(response: &mut ProduceResponse, context: &RequestContext) {
             true => Some(topic.name.as_str().into()),
             false => context.topic_name(topic.topic_id).ok(),
         };
-        for outcome in &mut topic.partition_responses {
-            if let Some((leader_id, leader_epoch)) = hints.leader(outcome.error_code, name, outcome.index) {
-                outcome.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+        for partition_response in &mut topic.partition_responses {
+            if let Some((leader_id, leader_epoch)) =
+                hints.leader(partition_response.error_code, name, partition_response.index)
+            {
+                partition_response.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
             }
         }
     }
@@ -335,7 +337,7 @@ impl RequestAppender {
         number: i32,
         header: &BatchHeader,
         result: &Result<(Arc<Partition>, Appended), AppendRejection>,
-    ) -> Option<Arc<Receipt>> {
+    ) -> Option<Arc<AcknowledgementStatus>> {
         let (recorder, acks) = (self.recorder.as_ref()?, self.request.acks);
         match result {
             Ok((partition, Appended { info, led_since })) => Some(recorder.record_append(SeenAppend {

@@ -50,10 +50,10 @@ async fn submit(
     let client_id = context.head.client_id.clone().unwrap_or_default();
     let heartbeat =
         ShareHeartbeat { request, client_id, client_host: format!("/{}", context.session.address.ip()) };
-    let outcome = broker.groups.submit_to_share_group(&group_id, move |context, _| {
+    let pending_response = broker.groups.submit_to_share_group(&group_id, move |context, _| {
         Ok(share_members::heartbeat(context, &heartbeat))
     });
-    let (response, change) = outcome.await.receive().await?;
+    let (response, change) = pending_response.await.receive().await?;
     if let Some(change) = change {
         context.broker.request_tasks.spawn(async move {
             let _repeated_by_next_heartbeat = apply_state_change(&broker, &group_id, change).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use milena_protocol::{ApiKey, ErrorCode};
 
 use super::RequestContext;
-use super::api_row::Serving;
+use super::api_row::ActiveRequest;
 use crate::configs::QuotaType;
 use crate::control_plane::controller::{ControllerError, MAX_PARTITIONS_PER_REQUEST, refuse};
 use crate::network::{ClientQuota, CloseReason, Reply};
@@ -64,7 +64,7 @@ impl RequestContext {
 }
 
 /// Counts the time that a request occupies a thread, for `request_percentage`. The time in which it waits is free.
-pub(super) async fn serve_timed(quota: ClientQuota, serving: Serving) -> Result<Reply, CloseReason> {
+pub(super) async fn serve_timed(quota: ClientQuota, serving: ActiveRequest) -> Result<Reply, CloseReason> {
     Ok(match timed(quota.clone(), serving).await? {
         Reply::Later(later) => Reply::Later(timed(quota, later)),
         Reply::InTurn(later) => Reply::InTurn(timed(quota, later)),

@@ -70,7 +70,7 @@ pub(super) struct ConnectionSlot {
 
 /// A connection that was closed for a new one.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Evicted {
+pub(super) struct EvictedConnection {
     pub(super) address: SocketAddr,
     pub(super) reason: String,
 }
@@ -117,7 +117,7 @@ impl ConnectionQuotas {
     }
 
     /// Waits until there is room for a new connection. Returns the idle connection that was closed for it, if any.
-    pub(super) async fn make_room(&self) -> Option<Evicted> {
+    pub(super) async fn make_room(&self) -> Option<EvictedConnection> {
         let limit = || {
             self.configs
                 .broker_value("max.connections")
@@ -131,7 +131,7 @@ impl ConnectionQuotas {
                      For more connections, raise this setting and `ulimit -n`",
                     limit()
                 );
-                return Some(Evicted { address, reason });
+                return Some(EvictedConnection { address, reason });
             }
             // A connection becomes idle without an event.
             let _timed_out = timeout(MIN_IDLE / 4, self.closed.notified()).await;

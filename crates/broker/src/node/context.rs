@@ -102,7 +102,7 @@ impl BrokerContext {
     /// refreshes its metadata.
     pub(crate) fn partition(&self, topic: Authorized<'_>, number: i32) -> Result<Arc<Partition>, ErrorCode> {
         let found = self.replica_manager.partition(topic.name(), number);
-        found.map_err(|code| self.error_for_other_replicas(topic.name(), number, code))
+        found.map_err(|code| self.missing_replica_error(topic.name(), number, code))
     }
 
     /// Like [`partition`](Self::partition), for the topic with this id.
@@ -116,11 +116,11 @@ impl BrokerContext {
         number: i32,
     ) -> Result<Arc<Partition>, ErrorCode> {
         let found = self.replica_manager.partition_of(topic.name(), id, number);
-        found.map_err(|code| self.error_for_other_replicas(topic.name(), number, code))
+        found.map_err(|code| self.missing_replica_error(topic.name(), number, code))
     }
 
     /// Corrects the error code for a partition that has replicas on other brokers only.
-    pub(crate) fn error_for_other_replicas(&self, topic: &str, number: i32, code: ErrorCode) -> ErrorCode {
+    pub(crate) fn missing_replica_error(&self, topic: &str, number: i32, code: ErrorCode) -> ErrorCode {
         let snapshot = self.metadata_cache.load();
         let exists = || snapshot.topic(topic).is_some_and(|topic| topic.partition(number).is_some());
         if code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION && exists() {

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 pub(crate) struct Waiter {
     notify: Notify,
     /// Entries of the partitions that have changed, each once.
-    news: Mutex<Vec<Weak<WatchEntry>>>,
+    changed_entries: Mutex<Vec<Weak<WatchEntry>>>,
 }
 
 /// The entry of a waiter in the list of one partition.
@@ -32,9 +32,9 @@ impl Waiter {
     /// Waits until a partition has changed since the last call. Returns the indexes from the registration. Cancel safe.
     pub(crate) async fn wait_for_changes(&self) -> Vec<usize> {
         loop {
-            let news = self.take_changed();
-            if !news.is_empty() {
-                return news;
+            let changed_entries = self.take_changed();
+            if !changed_entries.is_empty() {
+                return changed_entries;
             }
             self.notify.notified().await;
         }
@@ -42,8 +42,8 @@ impl Waiter {
 
     /// Returns the indexes of the partitions that have changed since the last call, without waiting.
     pub(crate) fn take_changed(&self) -> Vec<usize> {
-        let news = std::mem::take(&mut *self.news.lock());
-        let entries = news.iter().filter_map(Weak::upgrade);
+        let changed_entries = std::mem::take(&mut *self.changed_entries.lock());
+        let entries = changed_entries.iter().filter_map(Weak::upgrade);
         // Put the entries back before the caller reads the partitions, so that later changes are reported again.
         entries.inspect(Watchers::add).map(|entry| entry.index).collect()
     }
@@ -81,7 +81,7 @@ impl Watchers {
         let mut entries = self.entries.lock();
         for entry in entries.drain(..) {
             entry.is_listed.store(false, Ordering::Relaxed);
-            entry.waiter.news.lock().push(Arc::downgrade(&entry));
+            entry.waiter.changed_entries.lock().push(Arc::downgrade(&entry));
             entry.waiter.notify.notify_one();
         }
         self.count.store(0, Ordering::SeqCst);

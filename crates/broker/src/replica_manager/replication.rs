@@ -224,9 +224,9 @@ impl FetcherTask {
         Some(self)
     }
 
-    fn may_wait(&self, outcome: &FetcherResponse) -> bool {
+    fn may_wait(&self, response: &FetcherResponse) -> bool {
         // ListOffsets may lead to a truncation.
-        let FetcherResponse::Fetch(response) = outcome else { return true };
+        let FetcherResponse::Fetch(response) = response else { return true };
         let manager = &self.deps.replica_manager;
         let now_ms = manager.clock.now_ms();
         !manager.disk_writes.is_fast()
@@ -244,10 +244,10 @@ impl FetcherTask {
             })
     }
 
-    fn handle(&mut self, outcome: Option<FetcherResponse>) {
+    fn handle(&mut self, response: Option<FetcherResponse>) {
         let now = self.deps.replica_manager.now();
         let mut logs = LocalLogs(&self.deps.replica_manager);
-        match outcome {
+        match response {
             Some(FetcherResponse::Fetch(response)) => {
                 self.fetcher.handle_fetch_response(response, &mut logs, now);
             }
@@ -435,12 +435,12 @@ impl AlterPartitionManager {
             let result = match responses.get(&(change.topic_id, name.partition)) {
                 _ if !response.error_code.is_ok() => AlterPartitionResult::Failed(response.error_code),
                 None => AlterPartitionResult::Failed(ErrorCode::UNKNOWN_SERVER_ERROR),
-                Some(outcome) if outcome.error_code.is_ok() => AlterPartitionResult::Altered {
-                    leader_epoch: outcome.leader_epoch,
-                    partition_epoch: outcome.partition_epoch,
-                    isr: outcome.isr.clone(),
+                Some(response) if response.error_code.is_ok() => AlterPartitionResult::Altered {
+                    leader_epoch: response.leader_epoch,
+                    partition_epoch: response.partition_epoch,
+                    isr: response.isr.clone(),
                 },
-                Some(outcome) => AlterPartitionResult::Failed(outcome.error_code),
+                Some(response) => AlterPartitionResult::Failed(response.error_code),
             };
             tracing::debug!(partition = %name, ?result, "response to AlterPartition");
             retry |= matches!(result, AlterPartitionResult::Failed(_));

@@ -71,16 +71,16 @@ thread_local! {
 
 /// Leaves the [`World`] on drop.
 #[derive(Debug)]
-pub struct Entered(());
+pub struct WorldGuard(());
 
 /// Enters a world on this thread.
 #[must_use]
-pub fn enter(world: Rc<dyn World>) -> Entered {
+pub fn enter(world: Rc<dyn World>) -> WorldGuard {
     WORLD.set(Some(world));
-    Entered(())
+    WorldGuard(())
 }
 
-impl Drop for Entered {
+impl Drop for WorldGuard {
     fn drop(&mut self) {
         WORLD.set(None);
     }

@@ -2,15 +2,15 @@
 
 use crate::faults::journal::ClientName;
 
-use self::ClientLibrary::{Any, FranzGo, Java, KafkaJs, KafkaPython, Librdkafka, Milena};
-use self::Remedy::{
+use self::AdviceKind::{
     AcksAll, CheckDeliveries, Close, CommitAfterWork, EndTransactions, Idempotence, OffsetReset, ReadTimeout,
     ReconnectBackoff, Transactions, WriteTimeout,
 };
+use self::ClientLibrary::{Any, FranzGo, Java, KafkaJs, KafkaPython, Librdkafka, Milena};
 
 /// A kind of change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Remedy {
+pub(super) enum AdviceKind {
     AcksAll,
     Idempotence,
     /// A producer waits for a silent broker.
@@ -51,7 +51,7 @@ const KAFKAJS_TIMEOUT: &str =
 const NO_ADVICE: &str = "";
 
 /// The first row that fits is the advice.
-const ADVICE: &[(Remedy, ClientLibrary, &str)] = &[
+const ADVICE: &[(AdviceKind, ClientLibrary, &str)] = &[
     (AcksAll, KafkaPython, "Set acks='all'."),
     (AcksAll, FranzGo, "Use kgo.RequiredAcks(kgo.AllISRAcks())."),
     (AcksAll, KafkaJs, "Pass acks: -1 to send."),
@@ -109,9 +109,10 @@ fn library_of(client: &ClientName) -> ClientLibrary {
 }
 
 /// Returns the advice for a client; `None` if no change is known to help with its library.
-pub(super) fn advice(remedy: Remedy, client: Option<&ClientName>) -> Option<&'static str> {
+pub(super) fn advice(advice_kind: AdviceKind, client: Option<&ClientName>) -> Option<&'static str> {
     let library = client.map_or(Any, library_of);
-    let fits = |row: &&(Remedy, ClientLibrary, &str)| row.0 == remedy && [library, Any].contains(&row.1);
+    let fits =
+        |row: &&(AdviceKind, ClientLibrary, &str)| row.0 == advice_kind && [library, Any].contains(&row.1);
     ADVICE.iter().find(fits).map(|(_, _, text)| *text).filter(|text| *text != NO_ADVICE)
 }
 
@@ -128,9 +129,9 @@ mod tests {
             (WriteTimeout, "another-library", None),
             (Transactions, "kafkajs", None),
         ];
-        for (remedy, library, expected) in cases {
+        for (advice_kind, library, expected) in cases {
             let client = ClientName { library: library.to_owned(), ..ClientName::default() };
-            assert_eq!(advice(remedy, Some(&client)), expected, "{remedy:?} for {library}");
+            assert_eq!(advice(advice_kind, Some(&client)), expected, "{advice_kind:?} for {library}");
         }
     }
 }

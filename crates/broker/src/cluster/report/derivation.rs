@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{Facts, count_of, seconds};
+use super::facts::{ReportInput, count_of, seconds};
 use super::types::{
     ClientRate, ClientSummary, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline, Verdict,
 };
@@ -14,7 +14,7 @@ const MAX_STEPS: u64 = 600;
 const MIN_STEP_MS: u64 = 250;
 
 /// `gaps` names the evidence that could not be collected.
-pub(super) fn derive_report(facts: &Facts, mut gaps: Vec<String>) -> Report {
+pub(super) fn derive_report(facts: &ReportInput, mut gaps: Vec<String>) -> Report {
     let mut findings = writes::lost(facts, &mut gaps);
     findings.extend(writes::written_twice(facts));
     findings.extend(reads::skipped(facts));
@@ -77,7 +77,7 @@ fn scenario_finding(played: &PlayedScenario) -> Option<Finding> {
     Some(finding.probably("It probably took an error as fatal, unless it had nothing more to do."))
 }
 
-fn summarize(facts: &Facts) -> (Vec<ClientSummary>, Timeline) {
+fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
     let journal = &facts.journal;
     let step_ms = (journal.now / MAX_STEPS / MIN_STEP_MS + 1) * MIN_STEP_MS;
     let step_of = |at: u64| usize::try_from(at.min(journal.now) / step_ms).unwrap_or(0);

@@ -1,10 +1,10 @@
-//! [`Facts`]: all that findings are derived from, and the parts that all findings share.
+//! [`ReportInput`]: all that findings are derived from, and the parts that all findings share.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::advice::{Remedy, advice};
+use super::advice::{AdviceKind, advice};
 use super::logs::LogSummary;
 use super::types::{Evidence, Finding, FindingKind};
 use crate::cluster::scenario::PlayedScenario;
@@ -28,7 +28,7 @@ pub(super) struct Expectations {
 
 /// The input of the report. It has no clock and no access to the cluster.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Facts {
+pub(super) struct ReportInput {
     pub(super) journal: JournalCopy,
     /// Lacks the partitions of deleted topics, and those that could not be read.
     pub(super) logs: BTreeMap<JournalPartition, LogSummary>,
@@ -36,7 +36,7 @@ pub(super) struct Facts {
     pub(super) expected: Expectations,
 }
 
-impl Facts {
+impl ReportInput {
     pub(super) fn appends(&self) -> impl Iterator<Item = (&JournalEvent, &SeenAppend)> {
         self.journal.events.iter().filter_map(|event| match &event.action {
             ClientAction::Append(append) => Some((event, append)),
@@ -159,7 +159,7 @@ impl Finding {
         Self { is_guess: true, ..self.because(cause) }
     }
 
-    pub(super) fn with_advice(self, remedy: Remedy) -> Self {
-        Self { advice: advice(remedy, self.client.as_ref()).map(str::to_owned), ..self }
+    pub(super) fn with_advice(self, advice_kind: AdviceKind) -> Self {
+        Self { advice: advice(advice_kind, self.client.as_ref()).map(str::to_owned), ..self }
     }
 }

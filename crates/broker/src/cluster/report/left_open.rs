@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::advice::Remedy;
-use super::facts::{Facts, name_places, seconds};
+use super::advice::AdviceKind;
+use super::facts::{ReportInput, name_places, seconds};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{ClientAction, ClientIndex, FaultScope, Millis, SeenMember};
 
 /// A transaction of a running client that is open for less time without a fault is normal work.
 const MIN_BLOCK: Millis = 5_000;
 
-pub(super) fn transactions(facts: &Facts) -> Vec<Finding> {
+pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
     let transactional =
         || facts.appends().filter(|(_, append)| append.is_transactional && !append.is_duplicate);
     let appends: HashMap<_, _> =
@@ -52,13 +52,13 @@ pub(super) fn transactions(facts: &Facts) -> Vec<Finding> {
         Finding::new(FindingKind::LeftOpen, Some(name), longest, summary)
             .at(places)
             .because("Consumers with isolation.level=read_committed get no later record while it is open.")
-            .with_advice(Remedy::EndTransactions)
+            .with_advice(AdviceKind::EndTransactions)
     });
     findings.collect()
 }
 
 /// The end of the last fault between two times, or the first time. `None` if a fault lasted until the second one.
-fn fault_free_since(facts: &Facts, client: ClientIndex, from: Millis, to: Millis) -> Option<Millis> {
+fn fault_free_since(facts: &ReportInput, client: ClientIndex, from: Millis, to: Millis) -> Option<Millis> {
     let mut since = from;
     for fault in facts.journal.faults.iter().filter(|fault| fault.from <= to) {
         match (&fault.scope, fault.to) {
@@ -73,7 +73,7 @@ fn fault_free_since(facts: &Facts, client: ClientIndex, from: Millis, to: Millis
     Some(since)
 }
 
-pub(super) fn members(facts: &Facts) -> Vec<Finding> {
+pub(super) fn members(facts: &ReportInput) -> Vec<Finding> {
     let journal = &facts.journal;
     let has_not_left = |member: &&SeenMember| {
         let has_ended = journal.clients.get(member.client.0).is_some_and(|client| client.has_ended);
@@ -103,7 +103,7 @@ pub(super) fn members(facts: &Facts) -> Vec<Finding> {
         let time = timeout.map_or_else(String::new, |timeout| format!(" of {}", seconds(timeout)));
         Finding::new(FindingKind::LeftOpen, Some(name), timeout.unwrap_or(0), summary)
             .because(format!("Its partitions wait for its session timeout{time}."))
-            .with_advice(Remedy::Close)
+            .with_advice(AdviceKind::Close)
     });
     findings.collect()
 }

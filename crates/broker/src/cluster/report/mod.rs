@@ -1,6 +1,6 @@
 //! [`Report`]: what the clients of a cluster lost, doubled or waited for.
 //!
-//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the `Facts`. All findings come from the pure
+//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the `ReportInput`. All findings come from the pure
 //! function `derive_report`. A finding must never accuse a sound client, so each rule leaves out what the cluster cannot know.
 
 mod advice;
@@ -22,7 +22,7 @@ use std::time::Duration;
 use milena_protocol::Uuid;
 
 use self::derivation::derive_report;
-use self::facts::{Expectations, Facts};
+use self::facts::{Expectations, ReportInput};
 use self::logs::LogSummary;
 use super::{ClusterError, EmbeddedCluster};
 use crate::faults::journal::{ClientAction, JournalPartition};
@@ -85,7 +85,7 @@ impl ReportRequest<'_> {
         let Some(journal) = cluster.journal.copy() else {
             let gap = "the journal is off: start the journal, or play a scenario, before the clients work"
                 .to_owned();
-            return Ok(derive_report(&Facts::default(), vec![gap]));
+            return Ok(derive_report(&ReportInput::default(), vec![gap]));
         };
         let unacknowledged = journal.events.iter().filter_map(|event| match &event.action {
             ClientAction::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
@@ -93,7 +93,8 @@ impl ReportRequest<'_> {
         });
         let with_retries: BTreeSet<Uuid> = unacknowledged.collect();
         let scenarios = cluster.plays.played.lock().clone();
-        let (mut facts, mut gaps) = (Facts { journal, scenarios, expected, ..Facts::default() }, Vec::new());
+        let (mut facts, mut gaps) =
+            (ReportInput { journal, scenarios, expected, ..ReportInput::default() }, Vec::new());
         let (state, mut has_waited) = (cluster.registry.cluster_state(), false);
         for (name, topic) in state.topics.iter().filter(|(name, _)| !is_internal_topic(name)) {
             let has_keys = facts.expected.keys.iter().any(|(input, output)| name == input || name == output);

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::advice::Remedy;
-use super::facts::{Facts, count_of, join_places, name_places};
+use super::advice::AdviceKind;
+use super::facts::{ReportInput, count_of, join_places, name_places};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{
     ClientAction, ClientIndex, JournalEvent, JournalPartition, Millis, SeenCommit, SeenFetch,
@@ -15,7 +15,7 @@ use crate::faults::journal::{
 type Fetches<'a> = Vec<(&'a JournalEvent, &'a SeenFetch)>;
 type Commits<'a> = Vec<(&'a JournalEvent, &'a SeenCommit)>;
 
-fn commits(facts: &Facts) -> impl Iterator<Item = (&JournalEvent, &SeenCommit)> {
+fn commits(facts: &ReportInput) -> impl Iterator<Item = (&JournalEvent, &SeenCommit)> {
     facts.journal.events.iter().filter_map(|event| match &event.action {
         ClientAction::Commit(commit) => Some((event, commit)),
         _ => None,
@@ -23,7 +23,7 @@ fn commits(facts: &Facts) -> impl Iterator<Item = (&JournalEvent, &SeenCommit)> 
 }
 
 /// Finds committed data records that a commit has passed, and that no client was sent.
-pub(super) fn skipped(facts: &Facts) -> Vec<Finding> {
+pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
     let mut fetches = BTreeMap::<JournalPartition, Fetches<'_>>::new();
     for (event, fetch) in facts.fetches() {
         fetches.entry(fetch.partition).or_default().push((event, fetch));
@@ -59,9 +59,9 @@ pub(super) fn skipped(facts: &Facts) -> Vec<Finding> {
         let finding = Finding::new(FindingKind::Skipped, Some(name), count, summary).at(places);
         if is_reset {
             let cause = format!("It looked up its position, and went on behind them: group {group} probably had no valid offset.");
-            finding.probably(cause).with_advice(Remedy::OffsetReset)
+            finding.probably(cause).with_advice(AdviceKind::OffsetReset)
         } else {
-            finding.because(format!("It committed an offset behind them for group {group}.")).with_advice(Remedy::CommitAfterWork)
+            finding.because(format!("It committed an offset behind them for group {group}.")).with_advice(AdviceKind::CommitAfterWork)
         }
     });
     findings.collect()
@@ -76,7 +76,7 @@ struct Skip {
     is_reset: bool,
 }
 
-fn skips(facts: &Facts, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_>) -> Vec<Skip> {
+fn skips(facts: &ReportInput, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_>) -> Vec<Skip> {
     // A fetch does not name its group.
     let members =
         facts.journal.members.iter().filter(|member| member.group == group).map(|member| member.client);
@@ -136,7 +136,12 @@ fn unsent(offsets: Range<i64>, fetches: &Fetches<'_>) -> Vec<Range<i64>> {
 /// The places of each key in the committed records of a topic.
 type KeyPlaces<'a> = HashMap<&'a Bytes, Vec<(JournalPartition, i64)>>;
 
-fn key_places<'a>(facts: &'a Facts, topic: &str, is_input: bool, gaps: &mut Vec<String>) -> KeyPlaces<'a> {
+fn key_places<'a>(
+    facts: &'a ReportInput,
+    topic: &str,
+    is_input: bool,
+    gaps: &mut Vec<String>,
+) -> KeyPlaces<'a> {
     let (mut places, mut without_key) = (KeyPlaces::new(), 0);
     for (partition, log) in facts.logs.iter().filter(|(_, log)| log.topic == topic) {
         if log.offsets.start > 0 {
@@ -162,7 +167,7 @@ fn key_places<'a>(facts: &'a Facts, topic: &str, is_input: bool, gaps: &mut Vec<
 
 /// Compares the keys of an input with those of its output. `earlier` has the findings that can explain a difference.
 pub(super) fn compare_keys(
-    facts: &Facts,
+    facts: &ReportInput,
     (input, output): (&str, &str),
     earlier: &[Finding],
     gaps: &mut Vec<String>,
@@ -245,14 +250,17 @@ pub(super) fn compare_keys(
         let finding = Finding::new(FindingKind::Twice, client, count, summary).at(places);
         let cause = "The program probably read records again whose offsets it had not committed.";
         findings.push(
-            finding.failing(facts.expected.is_exactly_once).probably(cause).with_advice(Remedy::Transactions),
+            finding
+                .failing(facts.expected.is_exactly_once)
+                .probably(cause)
+                .with_advice(AdviceKind::Transactions),
         );
     }
     findings
 }
 
 /// The number of these records that no fetch has returned, although one began at a later offset.
-fn count_jumped(facts: &Facts, records: &[(JournalPartition, i64)]) -> usize {
+fn count_jumped(facts: &ReportInput, records: &[(JournalPartition, i64)]) -> usize {
     let mut fetches = BTreeMap::<JournalPartition, Fetches<'_>>::new();
     for (event, fetch) in facts.fetches() {
         fetches.entry(fetch.partition).or_default().push((event, fetch));
@@ -269,7 +277,7 @@ fn count_jumped(facts: &Facts, records: &[(JournalPartition, i64)]) -> usize {
 }
 
 fn explain_missing(
-    facts: &Facts,
+    facts: &ReportInput,
     finding: Finding,
     missing: &[(JournalPartition, i64)],
     known: u64,
@@ -282,7 +290,7 @@ fn explain_missing(
         let cause = format!(
             "No client was sent {jumped} of them, and a fetch began behind them: the group probably had no valid offset."
         );
-        return finding.probably(cause).with_advice(Remedy::OffsetReset);
+        return finding.probably(cause).with_advice(AdviceKind::OffsetReset);
     }
     let committed: BTreeMap<_, _> =
         commits(facts).map(|(_, commit)| (commit.partition, commit.offset)).collect();
@@ -301,10 +309,10 @@ fn explain_missing(
         let cause = format!(
             "{fact} The program probably commits before its output is acknowledged, and the crash came in between."
         );
-        finding.probably(cause).with_advice(Remedy::CommitAfterWork)
+        finding.probably(cause).with_advice(AdviceKind::CommitAfterWork)
     } else {
         finding
             .probably(format!("{fact} Their sends probably failed unseen, or were never made."))
-            .with_advice(Remedy::CheckDeliveries)
+            .with_advice(AdviceKind::CheckDeliveries)
     }
 }

@@ -9,8 +9,8 @@ use std::ops::Range;
 
 use milena_protocol::ErrorCode;
 
-use super::advice::Remedy;
-use super::facts::{Facts, count_of, seconds};
+use super::advice::AdviceKind;
+use super::facts::{ReportInput, count_of, seconds};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{
     ClientAction, ClientIndex, ClientRole, FaultScope, JournalEvent, JournalPartition, Millis, SeenFault,
@@ -30,7 +30,7 @@ const PACE_MARGIN: u64 = 3;
 #[derive(Debug, Clone, Copy)]
 struct Pause {
     client: ClientIndex,
-    measure: Measure,
+    measure: WorkIndicator,
     partition: JournalPartition,
     broker: i32,
     /// When the work was there.
@@ -49,7 +49,7 @@ impl Pause {
         self.at.saturating_sub(self.wanted_at)
     }
 
-    fn overlaps_fault(&self, facts: &Facts) -> bool {
+    fn overlaps_fault(&self, facts: &ReportInput) -> bool {
         facts.journal.faults.iter().any(|fault| {
             // After its first success behind a fault, a client may need long for the backlog. That is work, and no stall.
             fault.from <= self.at
@@ -60,7 +60,7 @@ impl Pause {
 
 /// How the cluster knows that the client had work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Measure {
+enum WorkIndicator {
     /// The timestamp of a batch.
     RecordAge,
     /// A guess: the client wrote steadily, and then to no partition.
@@ -81,11 +81,11 @@ impl Stall {
     }
 }
 
-pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
+pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
     let limit = facts.expected.max_stall.map(to_millis);
     let floor = limit.map_or(MIN_STALL, |limit| limit.saturating_add(1).min(MIN_STALL));
-    let mut usual = HashMap::<(ClientIndex, Measure), (u32, Millis)>::new();
-    let mut stalls = BTreeMap::<(ClientIndex, Measure), Vec<Stall>>::new();
+    let mut usual = HashMap::<(ClientIndex, WorkIndicator), (u32, Millis)>::new();
+    let mut stalls = BTreeMap::<(ClientIndex, WorkIndicator), Vec<Stall>>::new();
     let pauses = pauses(facts);
     let mut busy = HashMap::<ClientIndex, Vec<Range<Millis>>>::new();
     for &pause in &pauses {
@@ -98,7 +98,7 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
         let waits_since = pause.wanted_at.max(pause.previous_at);
         if *samples >= MIN_SAMPLES && is_long(waits_since) {
             let mut since = waits_since.max(servable_at(facts, &pause));
-            if pause.measure == Measure::Backlog {
+            if pause.measure == WorkIndicator::Backlog {
                 let times =
                     busy.entry(pause.client).or_insert_with(|| busy_times(facts, &pauses, pause.client));
                 let overlaps =
@@ -111,12 +111,12 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
         }
     }
     let longest = |stalls: &[Stall]| stalls.iter().map(Stall::length).max().unwrap_or(0);
-    let certain = stalls.iter().filter(|((_, measure), _)| *measure != Measure::Silence);
+    let certain = stalls.iter().filter(|((_, measure), _)| *measure != WorkIndicator::Silence);
     let certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
     // A program that reads nothing writes nothing. That is one stall.
     let reported = stalls
         .iter()
-        .filter(|((_, measure), stalls)| *measure != Measure::Silence || longest(stalls) > certain * 2);
+        .filter(|((_, measure), stalls)| *measure != WorkIndicator::Silence || longest(stalls) > certain * 2);
     let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
     for finding in &mut findings {
         finding.fails = limit.is_some_and(|limit| finding.count > limit);
@@ -127,10 +127,10 @@ pub(super) fn stalled(facts: &Facts) -> Vec<Finding> {
 /// Returns the times in which a reader may have been busy with the records that it was sent. They do not overlap.
 ///
 /// Its pace is how long it lets records wait without a fault, for each record of its previous fetch. A quick reader is never busy.
-fn busy_times(facts: &Facts, pauses: &[Pause], client: ClientIndex) -> Vec<Range<Millis>> {
+fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec<Range<Millis>> {
     let own = || {
         pauses.iter().filter(|pause| {
-            (pause.client, pause.measure) == (client, Measure::Backlog) && pause.previous_offsets > 0
+            (pause.client, pause.measure) == (client, WorkIndicator::Backlog) && pause.previous_offsets > 0
         })
     };
     let (waited, offsets) = own()
@@ -169,7 +169,7 @@ fn busy_times(facts: &Facts, pauses: &[Pause], client: ClientIndex) -> Vec<Range
     times
 }
 
-fn pauses(facts: &Facts) -> Vec<Pause> {
+fn pauses(facts: &ReportInput) -> Vec<Pause> {
     let mut appended = HashMap::<JournalPartition, BTreeMap<i64, Millis>>::new();
     let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
     let mut last_sent = HashMap::<(ClientIndex, JournalPartition), u64>::new();
@@ -207,7 +207,7 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
                 // A timestamp from before the journal, or none, does not tell when the client had the record.
                 if created_at > 0 {
                     add(
-                        Measure::RecordAge,
+                        WorkIndicator::RecordAge,
                         append.partition,
                         created_at,
                         previous.unwrap_or(created_at),
@@ -215,7 +215,7 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
                     );
                 }
                 if let Some(previous) = last.insert((client, ClientRole::Writer, None), at) {
-                    add(Measure::Silence, append.partition, previous, previous, true);
+                    add(WorkIndicator::Silence, append.partition, previous, previous, true);
                 }
             }
             ClientAction::Fetch(fetch) => {
@@ -227,7 +227,7 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
                     previous.zip(batch).filter(|_| fetch.to > fetch.from)
                 {
                     let wanted_at = previous.max(*appended_at).max(stable_at(facts, fetch));
-                    add(Measure::Backlog, fetch.partition, wanted_at, previous, true);
+                    add(WorkIndicator::Backlog, fetch.partition, wanted_at, previous, true);
                 }
             }
             _ => {}
@@ -237,14 +237,14 @@ fn pauses(facts: &Facts) -> Vec<Pause> {
 }
 
 /// When the last transaction ended that kept a `read_committed` consumer from this fetch's records.
-fn stable_at(facts: &Facts, fetch: &SeenFetch) -> Millis {
+fn stable_at(facts: &ReportInput, fetch: &SeenFetch) -> Millis {
     let Some(log) = facts.logs.get(&fetch.partition).filter(|_| fetch.reads_committed) else { return 0 };
     let blocking = log.transactions.iter().filter(|txn| txn.offsets.contains(&fetch.from));
     blocking.filter_map(|txn| txn.end).map(|(_, unix_ms)| facts.time_of(unix_ms)).max().unwrap_or(0)
 }
 
 /// Since when the cluster could have served the request that ends a pause.
-fn servable_at(facts: &Facts, pause: &Pause) -> Millis {
+fn servable_at(facts: &ReportInput, pause: &Pause) -> Millis {
     let journal = &facts.journal;
     // Each epoch counts: acks=all also waits until a dead follower has left the ISR.
     let elections = journal
@@ -262,7 +262,7 @@ fn servable_at(facts: &Facts, pause: &Pause) -> Millis {
     times.chain(faults.map(end_of)).max().unwrap_or(0)
 }
 
-fn affects(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
+fn affects(facts: &ReportInput, fault: &SeenFault, pause: &Pause) -> bool {
     match &fault.scope {
         FaultScope::Nothing => false,
         FaultScope::Brokers(ids) => ids.contains(&pause.broker),
@@ -273,14 +273,14 @@ fn affects(facts: &Facts, fault: &SeenFault, pause: &Pause) -> bool {
 }
 
 /// Whether the partition had another leader or none during a pause.
-fn has_moved(facts: &Facts, pause: &Pause) -> bool {
+fn has_moved(facts: &ReportInput, pause: &Pause) -> bool {
     let leaders = || facts.journal.leaders.iter().filter(|seen| seen.partition == pause.partition);
     let before = leaders().rfind(|seen| seen.at <= pause.previous_at);
     let during = leaders().filter(|seen| (pause.previous_at..=pause.at).contains(&seen.at));
     before.into_iter().chain(during).any(|seen| seen.leader != pause.broker)
 }
 
-fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
+fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
     let mut worst = BTreeMap::<JournalPartition, Stall>::new();
     for stall in stalls {
         let known = worst.entry(stall.pause.partition).or_insert(*stall);
@@ -300,12 +300,14 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
     let after =
         if has_moved(facts, &pause) { "after it had a new leader" } else { "although its leader was there" };
     let mut summary = match pause.measure {
-        Measure::RecordAge => format!("{name} wrote nothing to {place} for {time} {after}."),
-        Measure::Backlog => format!("{name} read nothing from {place} for {time} {after}."),
-        Measure::Silence => format!("{name} wrote nothing for {time} while the cluster could serve it."),
+        WorkIndicator::RecordAge => format!("{name} wrote nothing to {place} for {time} {after}."),
+        WorkIndicator::Backlog => format!("{name} read nothing from {place} for {time} {after}."),
+        WorkIndicator::Silence => {
+            format!("{name} wrote nothing for {time} while the cluster could serve it.")
+        }
     };
     let untouched = others.iter().filter(|stall| !has_moved(facts, &stall.pause)).count() as u64;
-    if untouched > 0 && pause.measure != Measure::Silence {
+    if untouched > 0 && pause.measure != WorkIndicator::Silence {
         summary = format!(
             "{summary} It also stalled on {} whose leader did not change.",
             count_of(untouched, "partition")
@@ -327,11 +329,14 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
         } else {
             ""
         };
-        let remedy =
-            if pause.measure == Measure::Backlog { Remedy::ReadTimeout } else { Remedy::WriteTimeout };
+        let advice_kind = if pause.measure == WorkIndicator::Backlog {
+            AdviceKind::ReadTimeout
+        } else {
+            AdviceKind::WriteTimeout
+        };
         finding = finding.probably(format!("It probably waited for the silent broker {broker}{end}."));
         if stall.length() >= LONG_TIMEOUT {
-            finding = finding.with_advice(remedy);
+            finding = finding.with_advice(advice_kind);
         }
     } else if facts
         .journal
@@ -341,8 +346,8 @@ fn describe(facts: &Facts, stalls: &[Stall]) -> Option<Finding> {
         .any(|fault| affects(facts, fault, &pause) && !fault.scope.brokers().is_empty())
     {
         let cause = format!("It probably waited before it connected to broker {} again.", pause.broker);
-        finding = finding.probably(cause).with_advice(Remedy::ReconnectBackoff);
-    } else if pause.measure == Measure::Silence {
+        finding = finding.probably(cause).with_advice(AdviceKind::ReconnectBackoff);
+    } else if pause.measure == WorkIndicator::Silence {
         finding = finding.probably("It probably had records to write: before the fault it wrote steadily.");
     }
     Some(finding)

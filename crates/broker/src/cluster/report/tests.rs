@@ -7,7 +7,7 @@ use bytes::Bytes;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::derivation::derive_report;
-use super::facts::Facts;
+use super::facts::ReportInput;
 use super::logs::{BatchSummary, LogSummary, RecordDigest, TransactionSummary};
 use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Stalled, Twice};
 use super::types::{FindingKind, Report, Verdict};
@@ -23,11 +23,11 @@ const BILLING: ClientIndex = ClientIndex(0);
 const TOOL: ClientIndex = ClientIndex(1);
 
 /// Builds facts. The clock moves 10 ms with each event, and the time of day equals it.
-struct History(Facts);
+struct History(ReportInput);
 
 impl History {
     fn new() -> Self {
-        let mut facts = Facts::default();
+        let mut facts = ReportInput::default();
         facts.journal.clients = ["billing", "tool"]
             .map(|id| SeenClient {
                 name: ClientName {

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-use super::advice::Remedy;
-use super::facts::{Facts, count_of, join_places, name_places};
+use super::advice::AdviceKind;
+use super::facts::{ReportInput, count_of, join_places, name_places};
 use super::logs::RecordDigest;
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{ClientAction, ClientIndex, JournalEvent, ResponseStatus, SeenAppend};
@@ -16,7 +16,7 @@ struct Loss {
 }
 
 /// Finds records that were acknowledged, or received with acks=0, and that the leader does not have.
-pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
+pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> {
     let mut losses = BTreeMap::<(ClientIndex, i16), Loss>::new();
     let last_election: BTreeMap<_, _> =
         facts.journal.leaders.iter().map(|seen| (seen.partition, seen.at)).collect();
@@ -58,7 +58,7 @@ pub(super) fn lost(facts: &Facts, gaps: &mut Vec<String>) -> Vec<Finding> {
     losses.into_iter().map(|((client, acks), loss)| describe_loss(facts, client, acks, loss)).collect()
 }
 
-fn describe_loss(facts: &Facts, client: ClientIndex, acks: i16, loss: Loss) -> Finding {
+fn describe_loss(facts: &ReportInput, client: ClientIndex, acks: i16, loss: Loss) -> Finding {
     let (name, places) = (facts.name(client), join_places(loss.places));
     let records = count_of(loss.records, if acks == 0 { "record" } else { "acknowledged record" });
     let summary = format!("{name} lost {records}: {}.", name_places(&places));
@@ -68,10 +68,10 @@ fn describe_loss(facts: &Facts, client: ClientIndex, acks: i16, loss: Loss) -> F
     match acks {
         0 => finding
             .because(format!("It sends with acks=0, so it did not learn that the records for {brokers} were not kept."))
-            .with_advice(Remedy::AcksAll),
+            .with_advice(AdviceKind::AcksAll),
         1 => finding
             .because(format!("It sends with acks=1, so {brokers} acknowledged them before a follower had them."))
-            .with_advice(Remedy::AcksAll),
+            .with_advice(AdviceKind::AcksAll),
         _ => finding.because(
             "It sends with acks=all, so the cause is in the cluster: check the topic's replicas, min.insync.replicas and \
              unclean.leader.election.enable.",
@@ -81,7 +81,7 @@ fn describe_loss(facts: &Facts, client: ClientIndex, acks: i16, loss: Loss) -> F
 
 /// A committed record of a client, with its batch.
 #[derive(Clone, Copy)]
-struct Written<'a> {
+struct WrittenRecord<'a> {
     event: &'a JournalEvent,
     append: &'a SeenAppend,
     record: &'a RecordDigest,
@@ -91,13 +91,13 @@ struct Written<'a> {
 /// Finds records that the log has kept without an acknowledgement, and that their client wrote again.
 ///
 /// A retry can have other batches, timestamps and partitions, so records are compared by their content.
-pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
+pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
     let acknowledged: BTreeSet<_> = facts
         .appends()
         .filter(|(_, append)| append.is_duplicate && append.is_acknowledged())
         .map(|(_, append)| (append.partition, *append.offsets.start()))
         .collect();
-    let mut by_content = HashMap::<_, Vec<Written<'_>>>::new();
+    let mut by_content = HashMap::<_, Vec<WrittenRecord<'_>>>::new();
     for (event, append) in facts.appends().filter(|(_, append)| !append.is_duplicate) {
         let (Some(client), Some(log)) = (event.client, facts.logs.get(&append.partition)) else { continue };
         let offsets = *append.offsets.start()..append.offsets.end() + 1;
@@ -109,12 +109,12 @@ pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
         let is_in_doubt = append.is_in_doubt() && !acknowledged.contains(&(append.partition, offsets.start));
         for record in log.records_in(offsets) {
             let copies = by_content.entry((client, append.partition.topic, record.content)).or_default();
-            copies.push(Written { event, append, record, is_in_doubt });
+            copies.push(WrittenRecord { event, append, record, is_in_doubt });
         }
     }
     let mut repeated = BTreeMap::<(ClientIndex, bool), Vec<Evidence>>::new();
     for ((client, ..), copies) in &by_content {
-        for Written { event, append, record, .. } in retries(facts, copies) {
+        for WrittenRecord { event, append, record, .. } in retries(facts, copies) {
             let place = facts.place(append.partition, Some(record.offset..record.offset + 1), Some(event.at));
             repeated.entry((*client, append.producer_id >= 0)).or_default().push(place);
         }
@@ -127,17 +127,17 @@ pub(super) fn written_twice(facts: &Facts) -> Vec<Finding> {
         if is_idempotent {
             finding.because("It got no acknowledgement, and sent them again with another producer id, epoch or sequence number.")
         } else {
-            finding.because("It got no acknowledgement, and sent them again without idempotence.").with_advice(Remedy::Idempotence)
+            finding.because("It got no acknowledgement, and sent them again without idempotence.").with_advice(AdviceKind::Idempotence)
         }
     });
     findings.collect()
 }
 
 /// Returns the copies of one content that repeat an earlier copy without an acknowledgement.
-fn retries<'a>(facts: &Facts, copies: &[Written<'a>]) -> Vec<Written<'a>> {
+fn retries<'a>(facts: &ReportInput, copies: &[WrittenRecord<'a>]) -> Vec<WrittenRecord<'a>> {
     // A client that repeats a record that was not in doubt sends equal records on purpose. Only the timestamp then marks a retry.
     let is_common = copies.iter().rev().skip(1).any(|copy| !copy.is_in_doubt);
-    let mut waiting = HashMap::<Option<i64>, VecDeque<Written<'a>>>::new();
+    let mut waiting = HashMap::<Option<i64>, VecDeque<WrittenRecord<'a>>>::new();
     let mut retries = Vec::new();
     for copy in copies {
         let originals = waiting.entry(is_common.then_some(copy.record.timestamp)).or_default();

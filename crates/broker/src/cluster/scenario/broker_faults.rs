@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use tokio::time::sleep;
 
 use super::runner::{EarlyEnd, ScenarioRunner, not_tested};
-use crate::faults::journal::{ClientRole, Coordinated, FaultScope, JournalStatus, Work};
+use crate::faults::journal::{ClientRole, CoordinatorKey, FaultScope, JournalStatus, Work};
 use crate::faults::{FaultGuard, Intercept, InterceptAction, Undo};
 
 /// Longer than the timeouts of the common libraries: librdkafka waits 60 s.
@@ -214,7 +214,7 @@ impl ScenarioRunner<'_> {
             return not_tested("no other broker can become the coordinator");
         }
         let api =
-            if matches!(commit.of, Coordinated::Group(_)) { ApiKey::OffsetCommit } else { ApiKey::EndTxn };
+            if matches!(commit.of, CoordinatorKey::Group(_)) { ApiKey::OffsetCommit } else { ApiKey::EndTxn };
         let held = self
             .cluster
             .intercept(Intercept::on(api).broker(commit.broker), InterceptAction::lose_request())?;

@@ -7,7 +7,9 @@ use tokio::time::{Instant, sleep};
 
 use super::extra_member::ExtraMember;
 use super::runner::{EarlyEnd, ScenarioRunner, not_tested};
-use crate::faults::journal::{ClientRole, Coordinated, FaultScope, JournalStatus, LastCommit, Millis, Work};
+use crate::faults::journal::{
+    ClientRole, CoordinatorKey, FaultScope, JournalStatus, LastCommit, Millis, Work,
+};
 use crate::faults::{Intercept, InterceptAction};
 
 const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -25,11 +27,11 @@ fn crash_hold(time_to_first_commit: Millis) -> Duration {
 }
 
 /// Whether a new commit can pass the held writes of a client. `usual` is what that client has committed before.
-fn can_pass_held_writes(new: &Coordinated, usual: &Coordinated) -> bool {
+fn can_pass_held_writes(new: &CoordinatorKey, usual: &CoordinatorKey) -> bool {
     match usual {
-        Coordinated::Group(_) => new == usual,
+        CoordinatorKey::Group(_) => new == usual,
         // The consumer of a transactional program may also commit by itself, as most libraries do by default.
-        Coordinated::Transaction(_) => matches!(new, Coordinated::Group(_)),
+        CoordinatorKey::Transaction(_) => matches!(new, CoordinatorKey::Group(_)),
     }
 }
 
@@ -49,7 +51,7 @@ impl ScenarioRunner<'_> {
         let rank = |commit: &LastCommit| {
             (
                 work.iter().any(|work| work.client == commit.client),
-                matches!(commit.of, Coordinated::Transaction(_)),
+                matches!(commit.of, CoordinatorKey::Transaction(_)),
             )
         };
         let best = commits.iter().map(rank).max();
@@ -112,7 +114,7 @@ impl ScenarioRunner<'_> {
         let hold = crash_hold(commit.at.saturating_sub(client.first_request_at.max(self.began_at)));
         let client_id = client.name.id;
         // A transaction must have records in the log to block readers. So its end is held, and not its writes.
-        let is_transaction = matches!(commit.of, Coordinated::Transaction(_));
+        let is_transaction = matches!(commit.of, CoordinatorKey::Transaction(_));
         let intercept = Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce })
             .client_id(&client_id);
         let is_held = |work: &Work| work.role == ClientRole::Writer && work.client == commit.client;
@@ -144,8 +146,8 @@ mod tests {
 
     #[test]
     fn check_01_crash_waits_for_a_commit_outside_the_transaction() {
-        let (group, other) = (Coordinated::Group("g".into()), Coordinated::Group("other".into()));
-        let transaction = Coordinated::Transaction("t".to_owned());
+        let (group, other) = (CoordinatorKey::Group("g".into()), CoordinatorKey::Group("other".into()));
+        let transaction = CoordinatorKey::Transaction("t".to_owned());
         for (new, usual, expected) in [
             (&group, &transaction, true),
             (&transaction, &transaction, false),

@@ -32,7 +32,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The scenarios of a cluster.
 #[derive(Debug, Default)]
-pub(super) struct Plays {
+pub(super) struct ScenarioHistory {
     /// Held while a scenario plays.
     turn: tokio::sync::Mutex<()>,
     pub(super) played: Mutex<Vec<PlayedScenario>>,

@@ -43,14 +43,14 @@ async fn error_applies_to_the_selected_requests_only() {
 async fn responses_can_be_changed_or_replaced() {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
     let mut client = connect(address(&cluster, 1)).await;
-    let error_for_other_replicas = InterceptAction::change::<MetadataRequest>(|response| {
+    let change_host = InterceptAction::change::<MetadataRequest>(|response| {
         for broker in &mut response.brokers {
-            broker.host = "error_for_other_replicas".to_owned();
+            broker.host = "elsewhere".to_owned();
         }
     });
-    let changed = cluster.intercept(Intercept::on(ApiKey::Metadata), error_for_other_replicas).unwrap();
+    let changed = cluster.intercept(Intercept::on(ApiKey::Metadata), change_host).unwrap();
     let all = MetadataRequest { topics: None, ..Default::default() };
-    assert_eq!(client.call(12, &all).await.unwrap().brokers[0].host, "error_for_other_replicas");
+    assert_eq!(client.call(12, &all).await.unwrap().brokers[0].host, "elsewhere");
     drop(changed);
     assert_eq!(client.call(12, &all).await.unwrap().brokers[0].host, "127.0.0.1");
 

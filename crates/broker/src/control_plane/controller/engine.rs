@@ -193,12 +193,12 @@ impl ControllerEngine {
     pub(crate) fn handle_response(&mut self, id: RequestId, failed: &[(Arc<str>, i32)]) {
         let Some(request) = self.in_flight.remove(&id) else { return };
         if let Some(broker) = self.live.get_mut(&request.broker) {
-            let mut is_news = false;
+            let mut has_changed = false;
             for (topic, partition) in failed {
-                is_news |= broker.offline.entry(topic.to_string()).or_default().insert(*partition);
+                has_changed |= broker.offline.entry(topic.to_string()).or_default().insert(*partition);
             }
             // If the whole log directory has failed, failed partitions are not new information.
-            if is_news && !broker.log_dir_failed {
+            if has_changed && !broker.log_dir_failed {
                 self.update_partitions(&BTreeSet::new(), BTreeSet::new());
             }
         }
@@ -277,8 +277,8 @@ impl ControllerEngine {
             Some(election) => Some(partition.with_leader(election.leader, election.isr)),
             None => {
                 let isr = if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
-                let is_news = partition.leader != NO_LEADER || isr != partition.isr;
-                is_news.then(|| partition.with_leader(NO_LEADER, isr))
+                let has_changed = partition.leader != NO_LEADER || isr != partition.isr;
+                has_changed.then(|| partition.with_leader(NO_LEADER, isr))
             }
         }
     }

@@ -270,20 +270,16 @@ impl ControllerEngine {
                 let Some(first) = partition.replicas.first().filter(|id| self.is_alive(**id)) else {
                     continue;
                 };
-                let (count, error_for_other_replicas) = preferred.entry(*first).or_default();
+                let (count, led_by_others) = preferred.entry(*first).or_default();
                 *count += 1;
                 if partition.leader != *first && !partition.is_reassigning() {
-                    error_for_other_replicas.push((name.clone(), number));
+                    led_by_others.push((name.clone(), number));
                 }
             }
         }
-        let too_many = |(count, error_for_other_replicas): &(usize, Vec<_>)| {
-            error_for_other_replicas.len() * 100 > count * percentage as usize
+        let too_many = |(count, led_by_others): &(usize, Vec<_>)| {
+            led_by_others.len() * 100 > count * percentage as usize
         };
-        preferred
-            .into_values()
-            .filter(too_many)
-            .flat_map(|(_, error_for_other_replicas)| error_for_other_replicas)
-            .collect()
+        preferred.into_values().filter(too_many).flat_map(|(_, led_by_others)| led_by_others).collect()
     }
 }

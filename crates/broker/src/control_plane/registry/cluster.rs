@@ -317,11 +317,11 @@ impl ClusterRegistry {
         }
         let view = engine.view();
         self.view.send_if_modified(|current| {
-            let is_news = *current != view;
-            if is_news {
+            let has_changed = *current != view;
+            if has_changed {
                 *current = view;
             }
-            is_news
+            has_changed
         });
         Ok(())
     }

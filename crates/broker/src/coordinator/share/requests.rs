@@ -45,11 +45,12 @@ pub(crate) async fn submit_state_request<R: StateOperation>(
     let mut responses = Vec::new();
     for (partition, input) in request.parts() {
         let key = SharePartitionKey::new(request.group_id(), partition);
-        let outcome = runtime.submit_by_key(OperationKey::Exclusive(key.to_string()), |context, to| {
-            let output = R::run(context, key, input);
-            context.respond(to, output);
-        });
-        responses.push((partition, outcome.await));
+        let pending_response =
+            runtime.submit_by_key(OperationKey::Exclusive(key.to_string()), |context, to| {
+                let output = R::run(context, key, input);
+                context.respond(to, output);
+            });
+        responses.push((partition, pending_response.await));
     }
     let mut results = BTreeMap::new();
     for (partition, response) in responses {

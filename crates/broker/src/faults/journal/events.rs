@@ -272,7 +272,7 @@ pub(crate) struct Work {
 
 /// A group or a transactional id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Coordinated {
+pub(crate) enum CoordinatorKey {
     Group(Arc<str>),
     Transaction(String),
 }
@@ -280,7 +280,7 @@ pub(crate) enum Coordinated {
 /// The last successful commit of a group, or end of a transaction.
 #[derive(Debug, Clone)]
 pub(crate) struct LastCommit {
-    pub(crate) of: Coordinated,
+    pub(crate) of: CoordinatorKey,
     pub(crate) client: ClientIndex,
     pub(crate) broker: i32,
     pub(crate) at: Millis,

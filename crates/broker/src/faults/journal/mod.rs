@@ -17,12 +17,12 @@ use tokio::time::Instant;
 use crate::tasks::Clock;
 
 pub(crate) use self::events::{
-    ClientAction, ClientIndex, ClientRole, Coordinated, FaultScope, JournalCopy, JournalEvent,
+    ClientAction, ClientIndex, ClientRole, CoordinatorKey, FaultScope, JournalCopy, JournalEvent,
     JournalPartition, JournalStatus, LastCommit, Millis, ResponseStatus, SeenAppend, SeenClient, SeenCommit,
     SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
 };
 pub use self::events::{ClientName, RequestCounts};
-pub(crate) use self::trace::{ConnectionTrace, Receipt};
+pub(crate) use self::trace::{AcknowledgementStatus, ConnectionTrace};
 
 /// About 80 MB.
 const MAX_EVENTS: usize = 500_000;
@@ -46,13 +46,13 @@ pub(crate) struct Journal {
 #[derive(Debug, Default)]
 struct JournalState {
     dropped: u64,
-    events: VecDeque<(JournalEvent, Option<Arc<Receipt>>)>,
+    events: VecDeque<(JournalEvent, Option<Arc<AcknowledgementStatus>>)>,
     leaders: Vec<SeenLeader>,
     clients: Vec<(SeenClient, Vec<Arc<ConnectionTrace>>)>,
     /// By group and member id, with the connection of the last request.
     members: BTreeMap<(String, String), (SeenMember, Arc<ConnectionTrace>)>,
     work: BTreeMap<(ClientIndex, ClientRole, JournalPartition), Work>,
-    commits: BTreeMap<Coordinated, LastCommit>,
+    commits: BTreeMap<CoordinatorKey, LastCommit>,
     requests: RequestCounts,
     last_fault: FaultNumber,
     /// Also kept while the journal is off, for the log.
@@ -220,7 +220,7 @@ impl JournalState {
         has_room
     }
 
-    fn push(&mut self, event: JournalEvent, receipt: Option<Arc<Receipt>>) {
+    fn push(&mut self, event: JournalEvent, receipt: Option<Arc<AcknowledgementStatus>>) {
         if self.events.len() >= MAX_EVENTS {
             self.events.pop_front();
             self.dropped += 1;
@@ -254,7 +254,12 @@ impl JournalRecorder {
     }
 
     /// The time is read under the lock, so that the events are sorted.
-    fn push(&self, state: &mut JournalState, action: ClientAction, receipt: Option<Arc<Receipt>>) {
+    fn push(
+        &self,
+        state: &mut JournalState,
+        action: ClientAction,
+        receipt: Option<Arc<AcknowledgementStatus>>,
+    ) {
         let at = self.journal.now();
         state.push(JournalEvent { at, client: Some(self.client), broker: self.broker, action }, receipt);
     }
@@ -297,7 +302,7 @@ impl JournalRecorder {
     }
 
     /// Call it before the reply of the request is queued.
-    pub(crate) fn record_append(&self, append: SeenAppend) -> Arc<Receipt> {
+    pub(crate) fn record_append(&self, append: SeenAppend) -> Arc<AcknowledgementStatus> {
         let (state, receipt) = (&mut *self.journal.state.lock(), self.connection.receipt());
         if let Some(work) = self.work(state, ClientRole::Writer, append.partition) {
             work.acks = append.acks;
@@ -349,17 +354,17 @@ impl JournalRecorder {
             let commit = SeenCommit { group: Arc::clone(&group), partition, offset, is_by_member };
             self.push(state, ClientAction::Commit(commit), None);
         }
-        self.record_last_commit(state, Coordinated::Group(group));
+        self.record_last_commit(state, CoordinatorKey::Group(group));
     }
 
     pub(crate) fn record_end_of_transaction(&self, transactional_id: &str, producer_id: i64) {
         let state = &mut *self.journal.state.lock();
         state.requests.transactions += 1;
         self.push(state, ClientAction::EndTransaction { producer_id }, None);
-        self.record_last_commit(state, Coordinated::Transaction(shorten(transactional_id)));
+        self.record_last_commit(state, CoordinatorKey::Transaction(shorten(transactional_id)));
     }
 
-    fn record_last_commit(&self, state: &mut JournalState, of: Coordinated) {
+    fn record_last_commit(&self, state: &mut JournalState, of: CoordinatorKey) {
         if state.commits.contains_key(&of) || state.has_room(|state| state.commits.len()) {
             let Self { client, broker, .. } = *self;
             state.commits.insert(of.clone(), LastCommit { of, client, broker, at: self.journal.now() });

@@ -41,22 +41,26 @@ impl ConnectionTrace {
     }
 
     /// Returns the receipt for the request that is being handled.
-    pub(super) fn receipt(self: &Arc<Self>) -> Arc<Receipt> {
+    pub(super) fn receipt(self: &Arc<Self>) -> Arc<AcknowledgementStatus> {
         let response = self.queued.load(Ordering::Relaxed);
-        Arc::new(Receipt { connection: Arc::clone(self), response, has_failed: AtomicBool::new(false) })
+        Arc::new(AcknowledgementStatus {
+            connection: Arc::clone(self),
+            response,
+            has_failed: AtomicBool::new(false),
+        })
     }
 }
 
 /// Tells later whether a client got the acknowledgement of a batch.
 #[derive(Debug)]
-pub(crate) struct Receipt {
+pub(crate) struct AcknowledgementStatus {
     connection: Arc<ConnectionTrace>,
     /// The number of responses before this one.
     response: u64,
     has_failed: AtomicBool,
 }
 
-impl Receipt {
+impl AcknowledgementStatus {
     /// The response has an error for the batch, although the batch was appended.
     pub(crate) fn fail(&self) {
         self.has_failed.store(true, Ordering::Release);

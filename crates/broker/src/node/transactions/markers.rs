@@ -160,7 +160,7 @@ async fn append_marker(
 ) -> Result<BoxFuture<'static, Result<(), ErrorCode>>, ErrorCode> {
     let partition = broker.replica_manager.partition(&name.topic, name.partition);
     let partition =
-        partition.map_err(|code| broker.error_for_other_replicas(&name.topic, name.partition, code))?;
+        partition.map_err(|code| broker.missing_replica_error(&name.topic, name.partition, code))?;
     if name.topic == OFFSETS_TOPIC {
         partition.check_leader(-1)?;
         return Ok(Box::pin(broker.groups.write_marker(name.partition, marker).await.receive()));

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
-use milena_broker::simulation::{BoxFuture, Entered, ReplicaView, Stream, World, enter};
+use milena_broker::simulation::{BoxFuture, ReplicaView, Stream, World, WorldGuard, enter};
 use milena_broker::{Broker, BrokerConfig, ListenerConfig};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
@@ -52,7 +52,7 @@ pub fn config_on(dir: &Path, port: u16) -> BrokerConfig {
 }
 
 /// Runs the brokers' blocking work on this thread, until the result is dropped. For tests in virtual time.
-pub fn without_threads() -> Entered {
+pub fn without_threads() -> WorldGuard {
     struct OneThread;
 
     impl World for OneThread {

@@ -83,7 +83,7 @@ fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     }
     let (subscribers, mut partitions): (Vec<_>, Vec<_>) =
         pools.into_iter().map(|((_, subscribers), partitions)| (subscribers, partitions)).unzip();
-    let mut balance = Balance { subscribers, shares: vec![Share::default(); members.len()] };
+    let mut balance = AssignmentDraft { subscribers, shares: vec![Share::default(); members.len()] };
     balance.keep_owners(members, &mut partitions);
     for (pool, unowned) in partitions.into_iter().enumerate() {
         balance.distribute(pool, unowned);
@@ -93,7 +93,7 @@ fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
 }
 
 /// An assignment that is being computed.
-struct Balance {
+struct AssignmentDraft {
     /// The subscribers of each pool.
     subscribers: Vec<Vec<MemberIndex>>,
     shares: Vec<Share>,
@@ -122,7 +122,7 @@ impl Share {
     }
 }
 
-impl Balance {
+impl AssignmentDraft {
     /// Moves partitions from `pools` to their last owners, if these still subscribe to them.
     fn keep_owners(&mut self, members: &[Subscriber<'_>], pools: &mut [Vec<TopicIdPartition>]) {
         let mut owners = HashMap::default();
