@@ -24,7 +24,7 @@ pub struct BranchCounter(Arc<Mutex<BTreeMap<(&'static str, u32), u64>>>);
 impl<S: Subscriber> Layer<S> for BranchCounter {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         if let Some(place) = event.metadata().file().zip(event.metadata().line()) {
-            let _uncharged = crate::memory::Charged::to_nobody();
+            let _uncharged = crate::memory::AccountGuard::to_nobody();
             *self.0.lock().entry(place).or_default() += 1;
         }
     }

@@ -183,7 +183,7 @@ impl Fault {
             Self::ClientsCut { broker } => blocked(sim, around(broker, clients(sim)), lasts).await,
             Self::Breaks { count } => {
                 for _ in 0..count {
-                    let pick = sim.chance("broken-connection", 0).number();
+                    let pick = sim.rng("broken-connection", 0).number();
                     if let Some((from, to)) = sim.network.break_one(pick) {
                         note!(sim.trace, "a connection from {from} to {to} breaks");
                     }

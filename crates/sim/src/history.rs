@@ -20,8 +20,8 @@ use milena_protocol::records::RecordHeader;
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
 pub use archive::{
-    Archive, ArchivedLog, Compactable, ForgottenProducer, Loss, Removal, ThinCommit, batch_at, is_same,
-    records_of,
+    Archive, ArchivedLog, Compactable, ForgottenProducer, Loss, Removal, UnderReplicatedCommit, batch_at,
+    is_same, records_of,
 };
 pub use consumers::{
     CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned,
@@ -243,7 +243,7 @@ pub struct History {
     pub read: Vec<Read>,
     /// The steps of the consumers and of the group's members.
     pub consumers: ConsumerHistory,
-    /// The machines whose consumers have no setting or habit that delays their records.
+    /// The machines whose consumers have no setting or usage pattern that delays their records.
     pub prompt_consumers: BTreeSet<u32>,
     /// The events of the group's coordinator.
     pub group: GroupHistory,
@@ -276,7 +276,7 @@ pub struct History {
     /// When the last fault was healed.
     pub healed_at: Duration,
     /// When the cluster had recovered completely. `None` if it did not recover in time.
-    pub calm_at: Option<Duration>,
+    pub recovered_at: Option<Duration>,
     /// Errors of the simulation itself.
     pub broken: Vec<String>,
 }

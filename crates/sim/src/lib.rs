@@ -7,7 +7,7 @@
 //!
 //! Where to start:
 //!
-//! 1. [`run()`] runs a seed: it creates a [`plan`] from the choices of its [`swarm`], injects [`faults`] by their `schedule`,
+//! 1. [`run()`] runs a seed: it creates a [`plan`] from its [`choices`], injects [`faults`] by their `schedule`,
 //!    heals all of them, and waits until the cluster has recovered. Meanwhile the `operator` changes topics, replicas and settings.
 //! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `producers` has the programs that write.
 //!    `consumers` has those that read, alone or in a group, and `transactions` those that copy the topic exactly once.
@@ -20,8 +20,8 @@
 //! Not simulated: TLS, logins, ACLs, and the code for real sockets.
 
 pub mod branches;
-pub mod chance;
 pub mod checkers;
+pub mod choices;
 mod consumers;
 pub mod defect;
 pub mod faults;
@@ -34,16 +34,16 @@ mod operator;
 pub mod plan;
 pub mod process;
 mod producers;
+pub mod rng;
 mod run;
 mod schedule;
 mod share_worker;
 pub mod sim;
 pub mod statistics;
 mod supervisor;
-pub mod swarm;
 mod tap;
 pub mod trace;
 mod transactions;
-mod witness;
+mod wire_observer;
 
 pub use run::{Options, Report, count_panics, run};

@@ -35,11 +35,11 @@ impl Account {
 
 /// Selects the account for new allocations until it is dropped. It must not be held across an `await`.
 #[derive(Debug)]
-pub(crate) struct Charged {
+pub(crate) struct AccountGuard {
     before: usize,
 }
 
-impl Charged {
+impl AccountGuard {
     pub(crate) fn to(account: Account) -> Self {
         Self { before: CHARGED.replace(account.0) }
     }
@@ -50,7 +50,7 @@ impl Charged {
     }
 }
 
-impl Drop for Charged {
+impl Drop for AccountGuard {
     fn drop(&mut self) {
         CHARGED.set(self.before);
     }
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn memory_counts_for_its_process_until_it_is_freed() {
         let account = Account::open();
-        let charged = Charged::to(account);
+        let charged = AccountGuard::to(account);
         let own = std::hint::black_box(vec![1_u8; 1_000]);
         drop(charged);
         let _foreign = std::hint::black_box(vec![1_u8; 500]);

@@ -22,7 +22,7 @@ pub(crate) async fn watch_brokers(sim: Arc<Sim>) {
         }
         for host in sim.hosts.iter().filter(|host| host.disk.is_powered_off() && host.is_running()) {
             host.end(&sim, Ending::PowerCut).await;
-            let down = sim.chance("down-time", host.id).time(Duration::ZERO, DOWN_MAX);
+            let down = sim.rng("down-time", host.id).time(Duration::ZERO, DOWN_MAX);
             let (sim, host) = (Arc::clone(&sim), Arc::clone(host));
             tokio::spawn(async move {
                 sleep(down).await;

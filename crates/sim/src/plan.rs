@@ -18,20 +18,20 @@ use std::time::Duration;
 
 use milena_storage::FsyncPolicy;
 
+use crate::choices::SeedChoices;
 use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
-use crate::swarm::Swarm;
 
 pub use crate::history::TOPIC;
 pub use cluster::ClusterPlan;
 pub(crate) use consumers::SUBSCRIPTIONS;
 pub use consumers::{
-    CommitStyle, ConsumerPlan, ConsumersPlan, Habit, ReadStyle, SIDE_TOPIC, Selection, SideTopic,
+    CommitStyle, ConsumerPlan, ConsumersPlan, ReadStyle, SIDE_TOPIC, Selection, SideTopic, UsagePattern,
 };
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
 pub use processors::{DatabasePlan, ProcessorPlan};
-pub use producers::{Habits, Placement, ProducerPlan, RecordKinds, SendStyle};
+pub use producers::{Placement, ProducerPlan, ProducerUsage, RecordKinds, SendStyle};
 pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;
 pub(crate) use share_groups::{DEAD_LETTERS, SHARE_GROUP};
@@ -68,7 +68,7 @@ pub enum Workload {
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The features and settings that the seed turns on.
-    pub swarm: Swarm,
+    pub choices: SeedChoices,
     /// The programs that read the topic.
     pub workload: Workload,
     /// Whether the run may have faults of any kind.
@@ -113,20 +113,20 @@ pub struct Plan {
 
 impl Plan {
     /// Creates a random cluster with clients.
-    pub fn random(swarm: Swarm) -> Self {
+    pub fn random(choices: SeedChoices) -> Self {
         use Workload::{Consumers, Group, ShareGroup, Transactions};
-        let workload = swarm.pick(
+        let workload = choices.pick(
             "workload",
             &[Consumers, Consumers, Consumers, Group, Group, Transactions, Transactions, ShareGroup],
         );
-        let mut plan = Self::with_consumers(swarm, workload);
+        let mut plan = Self::with_consumers(choices, workload);
         match workload {
             Consumers => {}
             Group => plan.add_group(),
             Transactions => plan.add_transactions(),
             ShareGroup => plan.add_share_group(),
         }
-        if plan.swarm.is_failover_world() {
+        if plan.choices.is_failover_world() {
             // Long enough to tell a quick recovery from one that waits for the host to return.
             plan.faults_for = secs(22);
         }
@@ -144,19 +144,19 @@ impl Plan {
             // After a wipe, a pattern finds its topic again only with a routine refresh, like new partitions.
             let may_grow =
                 plan.partitions_max > plan.partitions || plan.faults.contains(&FaultKind::WipedCluster);
-            plan.consumers = ConsumersPlan::draw(&plan.swarm, workload == Group, plan.has_faults, may_grow);
+            plan.consumers = ConsumersPlan::draw(&plan.choices, workload == Group, plan.has_faults, may_grow);
         }
         plan
     }
 
-    fn with_consumers(swarm: Swarm, workload: Workload) -> Self {
-        let is_large = swarm.is_large_world();
+    fn with_consumers(choices: SeedChoices, workload: Workload) -> Self {
+        let is_large = choices.is_large_world();
         let counts: &[i16] = if is_large { &[3, 3, 3, 3, 1, 2, 4, 4, 5, 5] } else { &[3, 3, 3, 3, 1, 2, 2] };
-        let broker_count = swarm.pick("brokers", counts);
+        let broker_count = choices.pick("brokers", counts);
         let brokers = i32::from(broker_count);
-        let has_faults = swarm.has("faults", 85);
-        let partitions = swarm.pick("partitions", if is_large { &[1, 2, 3, 3] } else { &[1, 1, 2, 2, 3] });
-        let fsync = match swarm
+        let has_faults = choices.has("faults", 85);
+        let partitions = choices.pick("partitions", if is_large { &[1, 2, 3, 3] } else { &[1, 1, 2, 2, 3] });
+        let fsync = match choices
             .pick("fsync", &["every-batch", "every-batch", "every-batch", "never", "never", "interval"])
         {
             "never" => FsyncPolicy::Os,
@@ -166,25 +166,27 @@ impl Plan {
         Self {
             workload,
             has_faults,
-            faults: if has_faults { FaultKind::draw(&swarm) } else { Vec::new() },
-            cluster: ClusterPlan::draw(&swarm, broker_count),
+            faults: if has_faults { FaultKind::draw(&choices) } else { Vec::new() },
+            cluster: ClusterPlan::draw(&choices, broker_count),
             brokers: (1..=brokers).collect(),
             spare_ids: 0,
             partitions,
             partitions_max: partitions,
-            min_in_sync: swarm.pick("min-in-sync", &[2, 2, 2, 1, 3]).min(broker_count.unsigned_abs().into()),
+            min_in_sync: choices
+                .pick("min-in-sync", &[2, 2, 2, 1, 3])
+                .min(broker_count.unsigned_abs().into()),
             fsync,
-            session_timeout: ms(swarm.pick("session-timeout", &[2_000, 3_000, 5_000])),
-            lag_time_max: ms(swarm.pick("lag-time", &[1_000, 2_000, 4_000, 30_000])),
-            latency: swarm.chance("latency").pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
-            disk: ms(swarm.pick("disk-delay", &[0, 0, 1, 10])),
-            producers: ProducerPlan::draw_all(&swarm, workload == Workload::Consumers),
+            session_timeout: ms(choices.pick("session-timeout", &[2_000, 3_000, 5_000])),
+            lag_time_max: ms(choices.pick("lag-time", &[1_000, 2_000, 4_000, 30_000])),
+            latency: choices.rng("latency").pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
+            disk: ms(choices.pick("disk-delay", &[0, 0, 1, 10])),
+            producers: ProducerPlan::draw_all(&choices, workload == Workload::Consumers),
             consumers: ConsumersPlan::default(),
             transactions: None,
             share: None,
             defect: None,
-            faults_for: secs(swarm.chance("faults-for").range(4, if is_large { 20 } else { 8 })),
-            swarm,
+            faults_for: secs(choices.rng("faults-for").range(4, if is_large { 20 } else { 8 })),
+            choices,
         }
     }
 
@@ -236,28 +238,28 @@ impl Plan {
 
     /// Makes room for the rebalances of a group.
     fn add_group(&mut self) {
-        let counts: &[i32] = match (self.swarm.has_crowded_group(), self.swarm.is_large_world()) {
+        let counts: &[i32] = match (self.choices.has_crowded_group(), self.choices.is_large_world()) {
             (true, _) => &[7],
             (false, true) => &[2, 3, 5, 5],
             (false, false) => &[2, 3],
         };
-        self.partitions = self.swarm.pick("group-partitions", counts);
+        self.partitions = self.choices.pick("group-partitions", counts);
         self.partitions_max = self.partitions;
-        self.faults_for += secs(if self.swarm.is_large_world() { 10 } else { 6 });
+        self.faults_for += secs(if self.choices.is_large_world() { 10 } else { 6 });
     }
 
     /// Replaces the consumers with processors, writers and a reader with read_committed.
     fn add_transactions(&mut self) {
         self.shorten_times();
-        self.transactions = Some(TransactionPlan::draw(&self.swarm));
+        self.transactions = Some(TransactionPlan::draw(&self.choices));
     }
 
     /// Replaces the consumers with a share group. A writer may add transactions to its input.
     fn add_share_group(&mut self) {
         self.shorten_times();
-        self.share = Some(SharePlan::draw(&self.swarm));
+        self.share = Some(SharePlan::draw(&self.choices));
         self.transactions =
-            Some(TransactionPlan::draw_writers(&self.swarm, self.swarm.pick("writers", &[0, 0, 1])));
+            Some(TransactionPlan::draw_writers(&self.choices, self.choices.pick("writers", &[0, 0, 1])));
     }
 
     /// Makes the run short, with quick failovers and little input. So it has many faults for its cost.
@@ -265,8 +267,8 @@ impl Plan {
         self.producers.truncate(1);
         self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
-        let longest = if self.swarm.is_large_world() { 30 } else { 9 };
-        self.faults_for = secs(self.swarm.chance("faults-for").range(longest / 2, longest));
+        let longest = if self.choices.is_large_world() { 30 } else { 9 };
+        self.faults_for = secs(self.choices.rng("faults-for").range(longest / 2, longest));
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::checkers::liveness::RECOVERY;
 use crate::checkers::{Tally, Verdict};
+use crate::choices::{Forced, SeedChoices};
 use crate::defect::Defect;
 use crate::history::{Held, History, StoredLog};
 use crate::monitor::watch_brokers;
@@ -22,13 +23,12 @@ use crate::network::Network;
 use crate::operator::topics;
 use crate::plan::{Plan, TOPIC, Workload};
 use crate::producers::{machine as producer_machine, short_lived_topics};
-use crate::sim::{Host, Phase, Sim, Surroundings};
-use crate::swarm::{Forced, Swarm};
+use crate::sim::{BrokerEnvironment, Host, Phase, Sim};
 use crate::trace::{Trace, TraceMode};
 use crate::{checkers, consumers, note, schedule, share_worker, transactions};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
-const CALM_WITHIN: Duration = Duration::from_secs(40);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The budget of a run, in writes to the network. Unlike real time, it is the same on every machine.
 const STEPS_MAX: u64 = 150_000;
@@ -101,11 +101,11 @@ pub fn run(seed: u64, options: Options) -> Report {
 }
 
 async fn play(seed: u64, options: Options) -> Report {
-    let mut plan = Plan::random(Swarm::new(seed, options.forced));
+    let mut plan = Plan::random(SeedChoices::new(seed, options.forced));
     plan.defect = options.defect;
     let trace = Trace::new(options.trace);
     note!(trace, "seed {seed}: {plan:?}");
-    let network = Network::new(plan.swarm.chance("network"), plan.latency.0, plan.latency.1);
+    let network = Network::new(plan.choices.rng("network"), plan.latency.0, plan.latency.1);
     let spares = plan.brokers.iter().map(|id| id + plan.spare_ids).filter(|_| plan.spare_ids > 0);
     let hosts = plan.brokers.iter().copied().chain(spares);
     let hosts = hosts.map(|id| Arc::new(Host::new(id, &plan))).collect();
@@ -113,7 +113,7 @@ async fn play(seed: u64, options: Options) -> Report {
     let registry = SimulatedRegistry::open(&disk, Path::new("registry"), plan.session_timeout);
     let Ok(registry) = registry else { panic!("an empty disk in memory takes a file") };
     let sim = Sim::new(plan, trace, network, registry, hosts);
-    let entered = enter(Rc::new(Surroundings(sim.clone())));
+    let entered = enter(Rc::new(BrokerEnvironment(sim.clone())));
     let mut run = Run { sim: sim.clone(), producers: JoinSet::new(), others: JoinSet::new() };
     let is_complete = tokio::select! {
         biased;
@@ -128,7 +128,7 @@ async fn play(seed: u64, options: Options) -> Report {
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }
-    let (choices, visits) = (sim.plan.swarm.choices(), sim.visits());
+    let (choices, visits) = (sim.plan.choices.enabled(), sim.visits());
     Report {
         seed,
         violations,
@@ -161,9 +161,9 @@ struct Run {
 impl Run {
     async fn play(&mut self) {
         let sim = self.sim.clone();
-        self.others.spawn(tell_of_changes(sim.clone()));
+        self.others.spawn(broadcast_registry_changes(sim.clone()));
         for host in &sim.hosts {
-            let pause = sim.chance("start", host.id).time(Duration::ZERO, Duration::from_millis(300));
+            let pause = sim.rng("start", host.id).time(Duration::ZERO, Duration::from_millis(300));
             sleep(pause).await;
             host.start(&sim).await;
         }
@@ -172,7 +172,7 @@ impl Run {
         sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
         // The controller learns of the last broker.
         sleep(Duration::from_millis(200)).await;
-        let created_by = Instant::now() + CALM_WITHIN;
+        let created_by = Instant::now() + RECOVERY_TIMEOUT;
         if !topics::create(&sim, TOPIC, sim.plan.partitions, &sim.plan.cluster.topic_settings, created_by)
             .await
             || !transactions::create_topics(&sim, created_by).await
@@ -204,13 +204,13 @@ impl Run {
                 .broken
                 .push(format!("a producer has not ended: {end_timeout:?} after its last record"));
         }
-        self.wait_for_calm().await;
+        self.wait_for_recovery().await;
         transactions::pass_quiet_night(&sim).await;
         // The input is complete only now, and the last results need their replicas too. Meanwhile a program may begin a transaction.
         for _ in (0..END_ATTEMPTS).filter(|_| sim.plan.transactions.is_some()) {
             let has_ended = transactions::wait_for_end(&sim).await;
             share_worker::wait_for_end(&sim).await;
-            self.wait_for_calm().await;
+            self.wait_for_recovery().await;
             if !has_ended || transactions::has_ended(&sim) {
                 break;
             }
@@ -223,17 +223,18 @@ impl Run {
         for (id, plan) in (0..).zip(&self.sim.plan.producers) {
             self.producers.spawn(producer_machine::run(Arc::clone(&self.sim), id, plan.clone()));
         }
-        if self.sim.plan.workload == Workload::Consumers && self.sim.plan.swarm.has("short-lived-topics", 2) {
+        if self.sim.plan.workload == Workload::Consumers && self.sim.plan.choices.has("short-lived-topics", 2)
+        {
             self.producers.spawn(short_lived_topics::run(Arc::clone(&self.sim)));
         }
         consumers::start(&self.sim, &mut self.others);
     }
 
-    async fn wait_for_calm(&self) {
-        let until = Instant::now() + CALM_WITHIN + self.sim.plan.consumers.recovery_time;
+    async fn wait_for_recovery(&self) {
+        let until = Instant::now() + RECOVERY_TIMEOUT + self.sim.plan.consumers.recovery_time;
         while Instant::now() < until || consumers::is_catching_up(&self.sim) {
-            if is_calm(&self.sim) {
-                self.sim.history().calm_at = Some(self.sim.now());
+            if has_recovered(&self.sim) {
+                self.sim.history().recovered_at = Some(self.sim.now());
                 note!(self.sim.trace, "all is calm");
                 return;
             }
@@ -253,7 +254,7 @@ impl Run {
 }
 
 /// Notifies the brokers about each change of the registry.
-async fn tell_of_changes(sim: Arc<Sim>) {
+async fn broadcast_registry_changes(sim: Arc<Sim>) {
     let mut view = sim.registry.watch();
     loop {
         if view.changed().await.is_err() {
@@ -277,7 +278,7 @@ fn has_leaders(sim: &Sim) -> bool {
 }
 
 /// Whether all replicas are in sync and equal, and all consumers have read all records.
-fn is_calm(sim: &Sim) -> bool {
+fn has_recovered(sim: &Sim) -> bool {
     let state = sim.registry.cluster_state();
     let Some(topic) = state.topics.get(TOPIC) else { return false };
     (0..).zip(&topic.partitions).all(|(number, partition)| {

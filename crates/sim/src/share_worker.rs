@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::checkers::share_group;
+use crate::choices::DrawnSettings;
 use crate::history::InputId;
 use crate::note;
 use crate::operator::topics;
@@ -19,7 +20,6 @@ use crate::plan::{DEAD_LETTERS, LEDGER, SHARE_GROUP, SharePlan, TOPIC, ms, secs}
 use crate::process::{self, Process};
 use crate::sim::Sim;
 use crate::supervisor::{Program, supervise};
-use crate::swarm::Drawn;
 
 /// All workers always release the record at this offset, until the leader gives it up.
 const POISONED_OFFSET: i64 = 7;
@@ -69,7 +69,7 @@ async fn work(program: Arc<Program>) -> Result<()> {
         if program.does("closes-from-other-task", 40) {
             queue.control().close();
         }
-        if program.chance().one_in(2) {
+        if program.rng().one_in(2) {
             worker.commit(&mut queue).await;
         }
         if program.does("subscribes-again", 30) {
@@ -79,7 +79,7 @@ async fn work(program: Arc<Program>) -> Result<()> {
         }
     }
     let timeout = program.close_timeout();
-    if program.chance().one_in(4) {
+    if program.rng().one_in(4) {
         drop(queue);
         sleep(timeout).await;
         return Ok(());
@@ -101,10 +101,10 @@ impl Worker {
     }
 
     async fn handle_detached(self: Arc<Self>, record: ShareRecord) {
-        if self.program.chance().one_in(2) {
+        if self.program.rng().one_in(2) {
             record.keep_locked(secs(6));
         }
-        let longest = ms(self.program.chance().pick(&[10, 500, 8_000]));
+        let longest = ms(self.program.rng().pick(&[10, 500, 8_000]));
         self.program.pause(longest).await;
         if !self.program.does("handler-fails", 5) {
             self.acknowledge(&record, false);
@@ -196,7 +196,7 @@ pub(crate) async fn wait_for_end(sim: &Sim) {
 pub(crate) async fn configure_group(sim: &Arc<Sim>) {
     let Some(plan) = &sim.plan.share else { return };
     if plan.group.get("errors.deadletterqueue.topic.name").is_some() {
-        let mut settings = Drawn::default();
+        let mut settings = DrawnSettings::default();
         settings.set("errors.deadletterqueue.group.enable", true);
         topics::create(sim, DEAD_LETTERS, 1, &settings, Instant::now() + WORK_TIMEOUT).await;
     }

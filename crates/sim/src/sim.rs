@@ -19,11 +19,11 @@ use tokio::time::Instant;
 
 pub use self::host::{Ending, Host, Staleness};
 use self::observer::Observer;
-use crate::chance::Chance;
 use crate::history::History;
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::network::{MachineId, Network};
 use crate::plan::{Plan, TOPIC};
+use crate::rng::SimRng;
 use crate::trace::Trace;
 
 /// The wall-clock time at the start of each run: 2026-01-01.
@@ -82,7 +82,7 @@ pub struct Sim {
     observer: Mutex<Observer>,
     /// The clients that have connected to a broker.
     clients: Mutex<BTreeSet<MachineId>>,
-    chances: Mutex<BTreeMap<(&'static str, i32), Chance>>,
+    rngs: Mutex<BTreeMap<(&'static str, i32), SimRng>>,
     visits: Mutex<BTreeSet<String>>,
 }
 
@@ -109,7 +109,7 @@ impl Sim {
             history: Mutex::default(),
             observer: Mutex::default(),
             clients: Mutex::default(),
-            chances: Mutex::default(),
+            rngs: Mutex::default(),
             visits: Mutex::default(),
         })
     }
@@ -122,7 +122,7 @@ impl Sim {
 
     /// The recorded events for the checkers.
     pub fn history(&self) -> HistoryGuard<'_> {
-        HistoryGuard { history: self.history.lock(), _uncharged: Charged::to_nobody() }
+        HistoryGuard { history: self.history.lock(), _uncharged: AccountGuard::to_nobody() }
     }
 
     /// Reports an event at a broker to the faults that wait for it.
@@ -144,7 +144,7 @@ impl Sim {
 
     /// Notes that the run has reached a rare case.
     pub fn visit(&self, case: &str) {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         self.visits.lock().insert(case.to_owned());
     }
 
@@ -155,12 +155,10 @@ impl Sim {
     }
 
     /// The generator for one purpose on one machine. A draw for another purpose or machine does not shift its numbers.
-    pub fn chance(&self, purpose: &'static str, machine: i32) -> MappedMutexGuard<'_, Chance> {
-        let _uncharged = Charged::to_nobody();
-        let create = || self.plan.swarm.chance(&format!("{purpose}@{machine}"));
-        MutexGuard::map(self.chances.lock(), |chances| {
-            chances.entry((purpose, machine)).or_insert_with(create)
-        })
+    pub fn rng(&self, purpose: &'static str, machine: i32) -> MappedMutexGuard<'_, SimRng> {
+        let _uncharged = AccountGuard::to_nobody();
+        let create = || self.plan.choices.rng(&format!("{purpose}@{machine}"));
+        MutexGuard::map(self.rngs.lock(), |rngs| rngs.entry((purpose, machine)).or_insert_with(create))
     }
 
     /// The current phase.
@@ -239,7 +237,7 @@ impl Sim {
 #[derive(Debug)]
 pub struct HistoryGuard<'a> {
     history: MutexGuard<'a, History>,
-    _uncharged: Charged,
+    _uncharged: AccountGuard,
 }
 
 impl Deref for HistoryGuard<'_> {
@@ -258,9 +256,9 @@ impl DerefMut for HistoryGuard<'_> {
 
 /// The environment of the simulated brokers.
 #[derive(Debug)]
-pub struct Surroundings(pub Arc<Sim>);
+pub struct BrokerEnvironment(pub Arc<Sim>);
 
-impl World for Surroundings {
+impl World for BrokerEnvironment {
     fn connect(&self, from: i32, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let network = self.0.network.clone();
         let to = broker_named(host);
@@ -279,11 +277,11 @@ impl World for Surroundings {
 
     fn blocking_delay(&self, broker: i32) -> Duration {
         let slowest = self.0.host(broker).map_or(Duration::ZERO, |host| host.disk_delay());
-        if slowest.is_zero() { slowest } else { self.0.chance("disk", broker).time(Duration::ZERO, slowest) }
+        if slowest.is_zero() { slowest } else { self.0.rng("disk", broker).time(Duration::ZERO, slowest) }
     }
 
     fn random(&self, broker: i32) -> u64 {
-        self.0.chance("broker", broker).number()
+        self.0.rng("broker", broker).number()
     }
 
     fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader) {
@@ -300,7 +298,7 @@ impl World for Surroundings {
 
     fn preempt(&self, broker: i32) {
         let is_due =
-            self.0.plan.cluster.is_preempted && self.0.chance("preemption", broker).one_in(PREEMPTION_ODDS);
+            self.0.plan.cluster.is_preempted && self.0.rng("preemption", broker).one_in(PREEMPTION_ODDS);
         let host = self.0.host(broker).filter(|_| is_due);
         if let Some(maintenance) = host.and_then(|host| host.with_broker(SimulatedBroker::maintenance)) {
             maintenance.run();

@@ -10,15 +10,15 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::chance::Chance;
+use crate::choices::{DrawnSettings, spread};
 use crate::faults::blocked;
 use crate::history::{Instance, ProgramError};
 use crate::network::MachineId;
 use crate::note;
 use crate::plan::{ProgramPlan, ms, producers, secs};
 use crate::process::Process;
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
-use crate::swarm::{Drawn, spread};
 
 /// How much later than its deadline a call may end. Timers have a resolution of one millisecond.
 const DEADLINE_TOLERANCE: Duration = ms(20);
@@ -56,14 +56,14 @@ pub(crate) struct Program {
     pub(crate) instance: usize,
     /// The client.id of its clients. Each start has its own one.
     name: String,
-    chance: Mutex<Chance>,
+    rng: Mutex<SimRng>,
     is_stopping: AtomicBool,
     /// The settings that errors have named since all faults were healed.
     blamed: Mutex<Vec<&'static str>>,
 }
 
 impl Program {
-    fn new(sim: &Arc<Sim>, machine: u32, plan: &ProgramPlan, chance: Chance) -> Arc<Self> {
+    fn new(sim: &Arc<Sim>, machine: u32, plan: &ProgramPlan, rng: SimRng) -> Arc<Self> {
         let instances = &mut sim.history().instances;
         let (instance, name) = (instances.len(), format!("{}.{}", plan.name, instances.len()));
         let timeout_ms = plan.producer.number("transaction.timeout.ms");
@@ -82,30 +82,30 @@ impl Program {
             plan: plan.clone(),
             instance,
             name,
-            chance: Mutex::new(chance),
+            rng: Mutex::new(rng),
             is_stopping: AtomicBool::new(false),
             blamed: Mutex::default(),
         })
     }
 
-    pub(crate) fn chance(&self) -> MutexGuard<'_, Chance> {
-        self.chance.lock()
+    pub(crate) fn rng(&self) -> MutexGuard<'_, SimRng> {
+        self.rng.lock()
     }
 
     /// Returns the properties of one of its clients.
-    pub(crate) fn properties(&self, drawn: &Drawn) -> Vec<(&'static str, String)> {
+    pub(crate) fn properties(&self, drawn: &DrawnSettings) -> Vec<(&'static str, String)> {
         let own = [("bootstrap.servers", self.sim.plan.bootstrap()), ("client.id", self.name.clone())];
         drawn.iter().map(|(name, value)| (name, value.to_owned())).chain(own).collect()
     }
 
     /// Whether the program misbehaves now in the way of this feature, as it does once in `odds` cases until all faults are healed.
     pub(crate) fn does(&self, feature: &str, odds: u64) -> bool {
-        self.sim.phase() == Phase::Running && self.has(feature) && self.chance().one_in(odds)
+        self.sim.phase() == Phase::Running && self.has(feature) && self.rng().one_in(odds)
     }
 
     /// Whether the programs of this seed have a feature.
     pub(crate) fn has(&self, feature: &str) -> bool {
-        self.sim.plan.swarm.has(feature, 50)
+        self.sim.plan.choices.has(feature, 50)
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
@@ -118,7 +118,7 @@ impl Program {
 
     /// Takes a random time of at most `longest`.
     pub(crate) async fn pause(&self, longest: Duration) {
-        let pause = self.chance().time(ms(1), longest);
+        let pause = self.rng().time(ms(1), longest);
         sleep(pause).await;
     }
 
@@ -129,7 +129,7 @@ impl Program {
 
     /// Returns the timeout for `close`. It is often too short.
     pub(crate) fn close_timeout(&self) -> Duration {
-        ms(spread(&mut self.chance(), 0, 5_000).unsigned_abs())
+        ms(spread(&mut self.rng(), 0, 5_000).unsigned_abs())
     }
 
     /// Runs a call that must end within `limit`. Returns None if the program has dropped its future, after at least one poll.
@@ -143,7 +143,7 @@ impl Program {
         if !self.does("program-drops-futures", 8) {
             return Some(call.await);
         }
-        let patience = ms(spread(&mut self.chance(), 0, 300).unsigned_abs());
+        let patience = ms(spread(&mut self.rng(), 0, 300).unsigned_abs());
         timeout(patience, call).await.inspect_err(|_| self.note(format_args!("drops {name}"))).ok()
     }
 
@@ -229,27 +229,27 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
     until: Instant,
     main: fn(Arc<Program>) -> F,
 ) {
-    let mut chance = sim.plan.swarm.chance(&plan.name);
+    let mut rng = sim.plan.choices.rng(&plan.name);
     let mut zombies = JoinSet::new();
     loop {
-        let longest = ms(chance.pick(&[10, 500, 3_000]));
-        sleep(chance.time(ms(1), longest)).await;
+        let longest = ms(rng.pick(&[10, 500, 3_000]));
+        sleep(rng.time(ms(1), longest)).await;
         if Instant::now() >= until {
             plan.remove_extremes();
         }
-        let program = Program::new(&sim, machine, &plan, chance.fork());
+        let program = Program::new(&sim, machine, &plan, rng.fork());
         program.note("starts");
         let (started, result) = (Arc::clone(&program), main(Arc::clone(&program)));
         let process = Process::start(&sim, machine, async move {
             result.await.unwrap_or_else(|error| started.log(&error));
         });
         let running = Running { program: Arc::clone(&program), process };
-        let fault = disturb(&running, machine, &mut chance, until).await;
+        let fault = disturb(&running, machine, &mut rng, until).await;
         if fault.is_none() {
             // Clients that were dropped close in the background until the process exits.
-            sleep(ms(chance.pick(&[0, 300]))).await;
+            sleep(ms(rng.pick(&[0, 300]))).await;
         } else if let Some(fault @ (ProcessFault::Zombie | ProcessFault::SecondInstance)) = fault {
-            let frozen_for = chance.time(ms(1), secs(8));
+            let frozen_for = rng.time(ms(1), secs(8));
             zombies.spawn(timeout_at(until, async move {
                 if fault == ProcessFault::Zombie {
                     freeze(&running.process, frozen_for).await;
@@ -265,19 +265,14 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
 }
 
 /// Applies faults to a process. Returns the one after which the next process starts, or None if the process has ended.
-async fn disturb(
-    running: &Running,
-    machine: u32,
-    chance: &mut Chance,
-    until: Instant,
-) -> Option<ProcessFault> {
+async fn disturb(running: &Running, machine: u32, rng: &mut SimRng, until: Instant) -> Option<ProcessFault> {
     let Running { program, process } = running;
     let sim = &program.sim;
     let is_on = |(name, _): &(&str, _)| sim.plan.has_faults && program.has(name);
     let faults: Vec<_> = FAULTS.into_iter().filter(is_on).map(|(_, fault)| fault).collect();
     loop {
-        let longest = secs(chance.pick(&[1, 6, 20]));
-        let at = until.min(Instant::now() + chance.time(ms(1), longest));
+        let longest = secs(rng.pick(&[1, 6, 20]));
+        let at = until.min(Instant::now() + rng.time(ms(1), longest));
         if timeout_at(at, process.ended()).await.is_ok() {
             return None;
         }
@@ -288,7 +283,7 @@ async fn disturb(
         if faults.is_empty() {
             continue;
         }
-        let (fault, lasts) = (chance.pick(&faults), chance.time(ms(1), secs(7)).min(left));
+        let (fault, lasts) = (rng.pick(&faults), rng.time(ms(1), secs(7)).min(left));
         program.note(format_args!("fault: {fault:?} for {lasts:?}"));
         match fault {
             ProcessFault::Stop => program.is_stopping.store(true, Ordering::Relaxed),

@@ -46,7 +46,7 @@ fn judge(sent: &Sent, places: &[Place], conditions: &Conditions<'_>) -> Option<&
     }
     // With acks=0, a producer that ends abruptly may still have acknowledged records in its sockets.
     let is_kept =
-        acks == -1 || (conditions.is_untroubled() && (acks == 1 || queued.client + 1 == machine.clients));
+        acks == -1 || (conditions.is_fault_free() && (acks == 1 || queued.client + 1 == machine.clients));
     let is_reported = |place: &Place| {
         partition.is_none_or(|partition| partition == place.partition)
             && offset.is_none_or(|offset| offset == place.offset)

@@ -8,7 +8,7 @@ use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 use milena_storage::LogConfig;
 
 use super::{durability, replicas};
-use crate::history::{ArchivedLog, Compactable, History, Loss, Removal, StoredLog, ThinCommit};
+use crate::history::{ArchivedLog, Compactable, History, Loss, Removal, StoredLog, UnderReplicatedCommit};
 use crate::plan::{TOPIC, secs};
 use crate::sim::client_clock_ms;
 
@@ -123,6 +123,6 @@ fn checker_finds_a_loss_that_no_fault_explains() {
 
 #[test]
 fn checker_finds_a_commit_with_too_few_copies() {
-    let commit = ThinCommit { at: secs(1), offset: 1, copies: 1, required: 2 };
+    let commit = UnderReplicatedCommit { at: secs(1), offset: 1, copies: 1, required: 2 };
     assert_eq!(found(&[], ALL, |history| log(history).thin_commits.push(commit)), ["too few copies"]);
 }

@@ -8,13 +8,14 @@ use milena_protocol::records::RecordBatch;
 
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    ArchivedLog, ClusterHistory, Excuse, History, Removal, SHARE_STATE_TOPIC, ThinCommit, records_of,
+    ArchivedLog, ClusterHistory, Excuse, History, Removal, SHARE_STATE_TOPIC, UnderReplicatedCommit,
+    records_of,
 };
 use crate::sim::client_clock_ms;
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for ((_, partition), log) in &history.archive.logs {
-        let thin = log.thin_commits.first().map(|ThinCommit { at, offset, copies, required }| {
+        let thin = log.thin_commits.first().map(|UnderReplicatedCommit { at, offset, copies, required }| {
             (
                 "too few copies",
                 format!("has the high watermark {offset} at {at:?} with {copies} of {required} copies"),

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::markers::{Fate, Written, first_unknown, in_two_topics, interrupted_attempts, written};
+use super::markers::{
+    TransactionState, Written, first_unknown, in_two_topics, interrupted_attempts, written,
+};
 use super::verdict::{Check, Verdict};
 use crate::history::{
     Excuse, History, OFFSETS_TOPIC, ProduceAttempt, ReadPass, RecordId, SendOutcome, TRANSACTIONS_TOPIC,
@@ -40,7 +42,10 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             None,
             sent.is_none().then(|| format!("invented: no program has sent {written:?}")),
         );
-        let Some((index, record)) = sent.filter(|_| written.fate == Fate::Committed) else { continue };
+        let Some((index, record)) = sent.filter(|_| written.transaction_state == TransactionState::Committed)
+        else {
+            continue;
+        };
         // A leader that has forgotten the producer writes a retry again, and acknowledges that copy.
         let log = &history.archive.logs[&(written.topic_id, written.id.partition)];
         let forgotten = |one: i64, other: i64| {
@@ -148,12 +153,12 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
     for (record, id) in records.iter().filter_map(|record| Some((record, record.input?))) {
         let input = inputs.get(&id);
-        let violation = input.is_none_or(|input| input.fate != Fate::Committed);
+        let violation = input.is_none_or(|input| input.transaction_state != TransactionState::Committed);
         let violation = violation.then(|| format!("uncommitted input: a processor has read {record:?}"));
         verdict.judge(Check::ReadCommitted, input.and_then(|input| input.excuse()), violation);
     }
     let (mut results, interrupted) = (BTreeMap::new(), interrupted_attempts(history));
-    for written in output.iter().filter(|written| written.fate == Fate::Committed) {
+    for written in output.iter().filter(|written| written.transaction_state == TransactionState::Committed) {
         if let Some(record) = written.index.and_then(|index| records.get(index))
             && let Some(input) = record.input.and_then(|id| inputs.get(&id))
             && let Some((other_index, other)) = results.insert(input.id, (written.index, record.attempt))
@@ -203,7 +208,7 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
             |of: &Written| position < history.log_start_offset(of.topic_id, pass.partition, read.at);
         let (kind, excuse) = match written {
             None => (Some("read but not in the log"), None),
-            Some(written) if written.fate != Fate::Committed => {
+            Some(written) if written.transaction_state != TransactionState::Committed => {
                 (Some("aborted record was read"), written.excuse())
             }
             _ if called_at.is_none_or(|at| at > read.at) => (Some("open record was read"), None),
@@ -218,7 +223,7 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
     let read: BTreeSet<_> = pass.reads.iter().map(|read| read.id).collect();
     for written in log.values().filter(|written| (pass.from..end).contains(&written.id.offset)) {
         let Written { topic_id, id, .. } = **written;
-        if written.fate == Fate::Committed
+        if written.transaction_state == TransactionState::Committed
             && !written.is_lost
             && !read.contains(&id)
             && !history.may_be_removed(topic_id, id.partition, id.offset, at)
@@ -258,9 +263,11 @@ fn check_end(history: &History, verdict: &mut Verdict) {
         let pass = last_passes.get(&(written.topic, written.id.partition));
         let is_unread =
             pass.is_some_and(|pass| written.id.offset >= pass.reached.0) && written.is_kept(history);
-        let (kind, excuse) = match written.fate {
-            Fate::Open => (Some("hanging transaction"), None),
-            Fate::Committed if is_unread => (Some("never read"), written.blocked_by(history, &firsts)),
+        let (kind, excuse) = match written.transaction_state {
+            TransactionState::Open => (Some("hanging transaction"), None),
+            TransactionState::Committed if is_unread => {
+                (Some("never read"), written.blocked_by(history, &firsts))
+            }
             _ => (None, written.excuse()),
         };
         verdict.judge(Check::TransactionsEnd, excuse, kind.map(|kind| format!("{kind}: {written:?}")));
@@ -268,7 +275,7 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     if !transactions.rules.has_processors {
         return;
     }
-    let results = all.iter().filter(|written| written.fate == Fate::Committed);
+    let results = all.iter().filter(|written| written.transaction_state == TransactionState::Committed);
     let processed: BTreeSet<_> =
         results.filter_map(|written| transactions.records.get(written.index?)?.input).collect();
     // The inputs that may have one more result than the log shows, and those whose offsets may be committed without their results.
@@ -281,7 +288,10 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     let (starts, lost_state) =
         (starts(history), lost_state(TRANSACTIONS_TOPIC).or(lost_state(OFFSETS_TOPIC)));
     // By partition: the offsets of the first and of the last input with a result.
-    let inputs = || all.iter().filter(|input| input.topic != OUTPUT && input.fate == Fate::Committed);
+    let inputs = || {
+        all.iter()
+            .filter(|input| input.topic != OUTPUT && input.transaction_state == TransactionState::Committed)
+    };
     let mut spans = BTreeMap::new();
     for Written { topic_id, id, .. } in inputs().filter(|input| processed.contains(&input.id)) {
         let (first, last) = spans.entry((*topic_id, id.partition)).or_insert((id.offset, id.offset));

@@ -166,12 +166,12 @@ fn judge_start(
 fn check_callbacks(history: &History, verdict: &mut Verdict) {
     let events = &history.consumers.events;
     let mut open = BTreeMap::new();
-    let mut tenures: Vec<(Partition, ConsumerId, Range<EventId>)> = Vec::new();
+    let mut sessions: Vec<(Partition, ConsumerId, Range<EventId>)> = Vec::new();
     for (id, ConsumerEvent { consumer, partition, step, .. }) in events.iter().enumerate() {
         match step {
             Step::Assigned(_) => drop(open.insert((*consumer, *partition), id)),
             Step::Released(Release::Revoked) | Step::Position(_) => {
-                tenures.extend(
+                sessions.extend(
                     open.remove(&(*consumer, *partition)).map(|from| (*partition, *consumer, from..id)),
                 );
             }
@@ -182,9 +182,9 @@ fn check_callbacks(history: &History, verdict: &mut Verdict) {
         let mut own = events[ids.clone()].iter().filter(|event| event.consumer == consumer);
         own.any(|event| matches!(event.step, Step::Alive(sent) if sent > ids.start))
     };
-    for (index, (partition, first, ids)) in tenures.iter().enumerate() {
+    for (index, (partition, first, ids)) in sessions.iter().enumerate() {
         for (_, second, others) in
-            tenures[..index].iter().filter(|other| other.0 == *partition && other.1 != *first)
+            sessions[..index].iter().filter(|other| other.0 == *partition && other.1 != *first)
         {
             let both = ids.start.max(others.start)..ids.end.min(others.end);
             if !both.is_empty() && is_alive(*first, &both) && is_alive(*second, &both) {

@@ -9,7 +9,7 @@ pub(crate) const RECOVERY: Duration = Duration::from_secs(12);
 
 pub(super) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
-    if history.calm_at.is_none() {
+    if history.recovered_at.is_none() {
         violations.push(
             "no calm: long after everything was healed, the replicas or the consumers have not settled"
                 .to_owned(),

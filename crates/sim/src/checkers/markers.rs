@@ -19,7 +19,7 @@ const STRAY_TIME: Duration = Duration::from_secs(6);
 
 /// The state of a record's transaction. A record without one is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum TransactionState {
     Committed,
     Aborted,
     Open,
@@ -35,7 +35,7 @@ pub(super) struct Written {
     pub(super) id: InputId,
     /// Its index in the history, if a program with transactions has sent it.
     pub(super) index: Option<usize>,
-    pub(super) fate: Fate,
+    pub(super) transaction_state: TransactionState,
     /// Whether a later leader has lacked it. If its marker was lost with it, its fate is still known.
     pub(super) is_lost: bool,
 }
@@ -94,48 +94,51 @@ impl LogReader<'_> {
             for record in records_of(batch) {
                 if batch.is_control() {
                     let is_commit = record.key.as_deref() == Some(COMMIT_KEY);
-                    let fate = if is_commit { Fate::Committed } else { Fate::Aborted };
+                    let transaction_state =
+                        if is_commit { TransactionState::Committed } else { TransactionState::Aborted };
                     if !is_commit {
                         aborts.insert(header.producer_id, record.offset);
                     }
                     for place in open.remove(&header.producer_id).unwrap_or_default() {
-                        all[place].fate = self.fate_of(&all[place], header.producer_id, record.offset, fate);
+                        all[place].transaction_state =
+                            self.fate_of(&all[place], header.producer_id, record.offset, transaction_state);
                     }
                     continue;
                 }
                 let is_transactional = header.attributes.is_transactional();
                 let index = OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
-                let fate = if is_lost && log.batch_at(record.offset).is_some_and(|kept| is_same(kept, batch))
-                {
-                    // Another replica has brought it back, perhaps without its marker.
-                    Fate::Unknown(Excuse::LostRecords)
-                } else if !is_transactional {
-                    Fate::Committed
-                } else if let Some(cause) = forgotten_at(log, batch)
-                    && is_fenced
-                    && history.transactions.rules.lacks_verification
-                {
-                    // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
-                    Fate::Unknown(cause)
-                } else if self.may_follow_own_abort(index, aborts.get(&header.producer_id).copied()) {
-                    Fate::Unknown(Excuse::UnverifiedLateBatch)
-                } else {
-                    open.entry(header.producer_id).or_default().push(all.len());
-                    Fate::Open
-                };
+                let transaction_state =
+                    if is_lost && log.batch_at(record.offset).is_some_and(|kept| is_same(kept, batch)) {
+                        // Another replica has brought it back, perhaps without its marker.
+                        TransactionState::Unknown(Excuse::LostRecords)
+                    } else if !is_transactional {
+                        TransactionState::Committed
+                    } else if let Some(cause) = forgotten_at(log, batch)
+                        && is_fenced
+                        && history.transactions.rules.lacks_verification
+                    {
+                        // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
+                        TransactionState::Unknown(cause)
+                    } else if self.may_follow_own_abort(index, aborts.get(&header.producer_id).copied()) {
+                        TransactionState::Unknown(Excuse::UnverifiedLateBatch)
+                    } else {
+                        open.entry(header.producer_id).or_default().push(all.len());
+                        TransactionState::Open
+                    };
                 let id = InputId::of_logged(partition, &record);
-                all.push(Written { topic, topic_id, id, index, fate, is_lost });
+                all.push(Written { topic, topic_id, id, index, transaction_state, is_lost });
             }
         }
         for (producer_id, places) in open {
             // A leader that has lost a marker takes the transaction for open. As in Kafka, it then appends further batches without
             // verification, even those of a fenced producer. They hang like the records before them.
-            let mut fate = Fate::Open;
+            let mut transaction_state = TransactionState::Open;
             for place in places {
-                if fate != Fate::Unknown(Excuse::LostRecords) {
-                    fate = self.fate_of(&all[place], producer_id, i64::MAX, Fate::Open);
+                if transaction_state != TransactionState::Unknown(Excuse::LostRecords) {
+                    transaction_state =
+                        self.fate_of(&all[place], producer_id, i64::MAX, TransactionState::Open);
                 }
-                all[place].fate = fate;
+                all[place].transaction_state = transaction_state;
             }
         }
         all
@@ -159,8 +162,14 @@ impl LogReader<'_> {
             && self.history.committed_at(self.topic_id, self.partition, abort_offset) > Some(attempt.began_at)
     }
 
-    /// Returns `fate`, which the producer's next marker at `offset` gives to a record, unless that marker may not be the record's own.
-    fn fate_of(&self, written: &Written, producer_id: i64, offset: i64, fate: Fate) -> Fate {
+    /// Returns `transaction_state`, which the producer's next marker at `offset` gives to a record, unless that marker may not be the record's own.
+    fn fate_of(
+        &self,
+        written: &Written,
+        producer_id: i64,
+        offset: i64,
+        transaction_state: TransactionState,
+    ) -> TransactionState {
         let Self { history, interrupted, topic_id, partition, log, .. } = *self;
         let is_later = |lost: &RecordBatch| {
             lost.header().producer_id == producer_id && lost.header().base_offset > written.id.offset
@@ -171,15 +180,17 @@ impl LogReader<'_> {
             let is_own_loss = written.is_lost && lost_from <= written.id.offset;
             !is_own_loss && lost_from <= offset && loss.batches.iter().any(is_later)
         });
-        if lacks_own_marker || (written.is_lost && fate == Fate::Open) {
-            return Fate::Unknown(Excuse::LostRecords);
+        if lacks_own_marker || (written.is_lost && transaction_state == TransactionState::Open) {
+            return TransactionState::Unknown(Excuse::LostRecords);
         }
         // A marker is final, so a coordinator that loses its log afterwards changes nothing.
         let record = written.index.and_then(|index| history.transactions.records.get(index));
-        let Some(lost_at) = record.and_then(|record| interrupted.get(&record.attempt)) else { return fate };
+        let Some(lost_at) = record.and_then(|record| interrupted.get(&record.attempt)) else {
+            return transaction_state;
+        };
         match history.committed_at(topic_id, partition, offset) {
-            Some(ended_at) if !written.is_lost && ended_at < *lost_at => fate,
-            _ => Fate::Unknown(Excuse::LostCoordinatorState),
+            Some(ended_at) if !written.is_lost && ended_at < *lost_at => transaction_state,
+            _ => TransactionState::Unknown(Excuse::LostCoordinatorState),
         }
     }
 }
@@ -239,7 +250,7 @@ pub(super) fn first_unknown(all: &[Written]) -> BTreeMap<(Uuid, i32), (i64, Excu
 
 impl Written {
     pub(super) fn excuse(&self) -> Option<Excuse> {
-        if let Fate::Unknown(excuse) = self.fate { Some(excuse) } else { None }
+        if let TransactionState::Unknown(excuse) = self.transaction_state { Some(excuse) } else { None }
     }
 
     /// The excuse for a record that no consumer has reached. `firsts` is the result of [`first_unknown`].

@@ -37,7 +37,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         }
         let Some(queued) = sent.queued else { continue };
         let sequence = sequences.entry((topic_id, partition, record.producer, queued.client)).or_default();
-        let excuse = if promises.is_idempotent || conditions.is_untroubled() {
+        let excuse = if promises.is_idempotent || conditions.is_fault_free() {
             // The first batch that such a leader accepts sets the sequence number that it expects next. If that batch was queued before
             // this record, the leader protects the record's order again.
             let is_overtaken = |offset| sequence.first_order_from(offset) > Some(queued.order);

@@ -108,7 +108,7 @@ impl Work {
 
 /// One partition, from the start of a reader to the start of the next one.
 #[derive(Default)]
-struct Tenure {
+struct ReaderSession {
     /// The records from the oldest unfinished one on.
     window: VecDeque<Work>,
     highest_started: Option<EventId>,
@@ -139,7 +139,7 @@ struct Turn {
     overtaken_by: Option<BTreeSet<Partition>>,
 }
 
-impl Tenure {
+impl ReaderSession {
     fn unfinished(&self) -> impl Iterator<Item = &Work> {
         self.window.iter().filter(|work| work.is_unfinished())
     }
@@ -197,7 +197,7 @@ struct Model<'a> {
     history: &'a History,
     letters: &'a StoredLetters,
     rules: ProcessorRules,
-    tenures: BTreeMap<Partition, Tenure>,
+    sessions: BTreeMap<Partition, ReaderSession>,
     /// The values that the metrics must have.
     counts: WorkMetrics,
     acknowledgements: usize,
@@ -224,7 +224,7 @@ impl<'a> Model<'a> {
             history,
             letters,
             rules,
-            tenures: BTreeMap::new(),
+            sessions: BTreeMap::new(),
             counts: WorkMetrics::default(),
             acknowledgements: 0,
             given_up: BTreeMap::new(),
@@ -240,20 +240,24 @@ impl<'a> Model<'a> {
 
     fn apply(&mut self, id: EventId, event: &ConsumerEvent, verdict: &mut Verdict) -> Judgement {
         let &ConsumerEvent { at, partition, ref step, .. } = event;
-        let tenure = self.tenures.entry(partition).or_default();
+        let session = self.sessions.entry(partition).or_default();
         match *step {
             Step::GotReader => {
                 let draining_since = self.is_stopping.then_some(at);
-                *tenure = Tenure { covered_until: tenure.covered_until, draining_since, ..Tenure::default() };
+                *session = ReaderSession {
+                    covered_until: session.covered_until,
+                    draining_since,
+                    ..ReaderSession::default()
+                };
             }
             // The partition was assigned again, and another member may have finished the records.
             Step::LookedUp(point, _) => {
-                tenure.window.iter_mut().for_each(|work| work.is_covered = true);
-                tenure.covered_until = tenure.covered_until.max(point.offset);
+                session.window.iter_mut().for_each(|work| work.is_covered = true);
+                session.covered_until = session.covered_until.max(point.offset);
             }
-            Step::Sought(_) | Step::OutOfRange(_) => tenure.has_jumped = true,
+            Step::Sought(_) | Step::OutOfRange(_) => session.has_jumped = true,
             Step::EpochEnd(_) => {
-                tenure.has_jumped |=
+                session.has_jumped |=
                     self.history.has_lost(partition.0, Some(partition.1), Duration::ZERO, at);
             }
             Step::Commit(point, response) => return self.commit(event, point, response, verdict),
@@ -278,11 +282,11 @@ impl<'a> Model<'a> {
         verdict: &mut Verdict,
     ) -> Judgement {
         let (rules, at, partition) = (self.rules, event.at, event.partition);
-        let tenure = self.tenures.entry(partition).or_default();
+        let session = self.sessions.entry(partition).or_default();
         match step {
             WorkStep::Polled => {
                 return ensure(
-                    tenure.is_within_bounds(tenure.window.len(), &rules),
+                    session.is_within_bounds(session.window.len(), &rules),
                     "polled beyond its bound",
                 );
             }
@@ -293,7 +297,7 @@ impl<'a> Model<'a> {
                     Order::ByPartition => Some(0),
                     _ => None,
                 };
-                tenure.window.push_back(Work {
+                session.window.push_back(Work {
                     returned: id - 1,
                     point,
                     lane,
@@ -304,25 +308,25 @@ impl<'a> Model<'a> {
                     outages: 0,
                     own_work_since: at,
                     progress: Progress::Waiting,
-                    is_covered: point.offset < tenure.covered_until,
+                    is_covered: point.offset < session.covered_until,
                 });
             }
             WorkStep::Started(returned) => return self.start(event, returned),
             WorkStep::DependencyAnswered(returned) => {
-                let (tenure, index) = self.find(partition, returned)?;
-                tenure.window[index].own_work_since = at;
+                let (session, index) = self.find(partition, returned)?;
+                session.window[index].own_work_since = at;
             }
             WorkStep::Ended(returned, end) => return self.end(event, returned, end),
             WorkStep::Acknowledged => self.acknowledgements += 1,
             WorkStep::Written(returned, content) => return self.write(event, returned, Some(content)),
             WorkStep::NotWritten(returned) => return self.write(event, returned, None),
             WorkStep::Revoked => {
-                tenure.is_limited |= tenure.draining_since.is_none();
-                tenure.draining_since.get_or_insert(at);
-                tenure.revoked_at = Some(at);
+                session.is_limited |= session.draining_since.is_none();
+                session.draining_since.get_or_insert(at);
+                session.revoked_at = Some(at);
             }
             WorkStep::Lost => {
-                tenure.lost_at = Some(at);
+                session.lost_at = Some(at);
                 // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
                 let may_be_converted = self.history.group.protocols.len() > 1;
                 if rules.is_healthy && !may_be_converted {
@@ -332,9 +336,9 @@ impl<'a> Model<'a> {
             }
             WorkStep::Shutdown | WorkStep::Stopping => {
                 self.is_stopping = true;
-                for tenure in self.tenures.values_mut().filter(|tenure| tenure.draining_since.is_none()) {
+                for session in self.sessions.values_mut().filter(|session| session.draining_since.is_none()) {
                     // After the error of a poll, the records before it are finished too.
-                    (tenure.draining_since, tenure.is_limited) = (Some(at), step == WorkStep::Shutdown);
+                    (session.draining_since, session.is_limited) = (Some(at), step == WorkStep::Shutdown);
                 }
             }
             WorkStep::Aborted => self.is_aborted = true,
@@ -355,18 +359,18 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    /// Returns the tenure of a record, and its index there.
+    /// Returns the session of a record, and its index there.
     fn find(
         &mut self,
         partition: Partition,
         returned: EventId,
-    ) -> Result<(&mut Tenure, usize), &'static str> {
-        let tenure = self.tenures.entry(partition).or_default();
-        let index = tenure.window.binary_search_by_key(&returned, |work| work.returned).ok();
+    ) -> Result<(&mut ReaderSession, usize), &'static str> {
+        let session = self.sessions.entry(partition).or_default();
+        let index = session.window.binary_search_by_key(&returned, |work| work.returned).ok();
         let index =
-            index.filter(|_| !tenure.is_released).ok_or("worked after the release of its partition")?;
-        tenure.worked_at = self.stepped_at;
-        Ok((tenure, index))
+            index.filter(|_| !session.is_released).ok_or("worked after the release of its partition")?;
+        session.worked_at = self.stepped_at;
+        Ok((session, index))
     }
 
     fn commit(
@@ -376,18 +380,18 @@ impl<'a> Model<'a> {
         response: CommitResponse,
         verdict: &mut Verdict,
     ) -> Judgement {
-        let tenure = self.tenures.entry(event.partition).or_default();
+        let session = self.sessions.entry(event.partition).or_default();
         // An offset without a topic id may be that of a new topic. `positions` follows these.
         let is_of_topic = |work: &Work| {
             !self.history.was_deleted(event.partition.0, event.at)
                 || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id
         };
         let passed = |work: &&Work| work.point.offset < point.offset && !work.is_covered;
-        ensure(!tenure.unfinished().filter(passed).any(is_of_topic), "committed past an unfinished record")?;
-        let excuse = tenure.unfinished().find(passed).map(|_| Excuse::TopicRecreated);
+        ensure(!session.unfinished().filter(passed).any(is_of_topic), "committed past an unfinished record")?;
+        let excuse = session.unfinished().find(passed).map(|_| Excuse::TopicRecreated);
         verdict.judge(Check::Processors, excuse, None);
-        tenure.covered_until = tenure.covered_until.max(point.offset);
-        tenure.commits.push((point.offset, response));
+        session.covered_until = session.covered_until.max(point.offset);
+        session.commits.push((point.offset, response));
         Ok(())
     }
 
@@ -395,16 +399,16 @@ impl<'a> Model<'a> {
         let rules = self.rules;
         self.counts.in_work += 1;
         ensure(self.counts.in_work <= rules.concurrency, "too many handlers")?;
-        let (tenure, index) = self.find(event.partition, returned)?;
-        ensure(tenure.lost_at.is_none(), "started after the loss of its partition")?;
-        ensure(tenure.is_first_of_lane(index), "started out of order")?;
-        ensure(tenure.is_within_bounds(index, &rules), "started beyond its bound")?;
+        let (session, index) = self.find(event.partition, returned)?;
+        ensure(session.lost_at.is_none(), "started after the loss of its partition")?;
+        ensure(session.is_first_of_lane(index), "started out of order")?;
+        ensure(session.is_within_bounds(index, &rules), "started beyond its bound")?;
         ensure(
-            !tenure.is_limited || Some(returned) <= tenure.highest_started,
+            !session.is_limited || Some(returned) <= session.highest_started,
             "started more work in a drain",
         )?;
-        tenure.highest_started = tenure.highest_started.max(Some(returned));
-        let work = &mut tenure.window[index];
+        session.highest_started = session.highest_started.max(Some(returned));
+        let work = &mut session.window[index];
         match std::mem::replace(&mut work.progress, Progress::RunningSince(event.at)) {
             Progress::Waiting => work.first_started_at = Some(event.at),
             Progress::FailedAt(at) => ensure(event.at >= at + rules.pause, "retried without its pause")?,
@@ -424,9 +428,9 @@ impl<'a> Model<'a> {
         if at <= self.stepped_at + SLACK || self.rules.may_freeze {
             return;
         }
-        for tenure in self.tenures.values_mut().filter(|tenure| tenure.turn.overtaken_by.is_none()) {
-            if tenure.has_ready(&self.rules, |progress| progress == Progress::Waiting) {
-                tenure.turn.overtaken_by = Some(BTreeSet::new());
+        for session in self.sessions.values_mut().filter(|session| session.turn.overtaken_by.is_none()) {
+            if session.has_ready(&self.rules, |progress| progress == Progress::Waiting) {
+                session.turn.overtaken_by = Some(BTreeSet::new());
             }
         }
     }
@@ -435,23 +439,23 @@ impl<'a> Model<'a> {
     fn check_fairness(&mut self, started: Partition, is_retry: bool) -> Judgement {
         // A record that ends the run begins the drains at once, but the processor reports that only after its turn.
         let may_be_stopping = self.gave_up_at == Some(self.stepped_at);
-        let is_waiting = |tenure: &Tenure| {
-            tenure.turn.overtaken_by.is_some() && tenure.draining_since.is_none() && !may_be_stopping
+        let is_waiting = |session: &ReaderSession| {
+            session.turn.overtaken_by.is_some() && session.draining_since.is_none() && !may_be_stopping
         };
         if is_retry {
-            let all = self.tenures.values().flat_map(|tenure| &tenure.window);
+            let all = self.sessions.values().flat_map(|session| &session.window);
             let retries = all.filter(|work| work.is_running() && work.calls > 1);
-            let is_fair = !self.tenures.values().any(is_waiting)
+            let is_fair = !self.sessions.values().any(is_waiting)
                 || retries.count() <= (self.rules.concurrency / 2).max(1);
             return ensure(is_fair, "gave retries more than half of the slots");
         }
-        self.tenures.entry(started).or_default().turn.overtaken_by = None;
-        for tenure in self.tenures.values_mut().filter(|tenure| is_waiting(tenure)) {
-            let is_held_by_breaker = tenure.turn.is_failing && self.outages_in_a_row >= OUTAGES_IN_A_ROW;
-            let has_slot = tenure.window.iter().any(|work| work.is_running() && work.calls == 1);
+        self.sessions.entry(started).or_default().turn.overtaken_by = None;
+        for session in self.sessions.values_mut().filter(|session| is_waiting(session)) {
+            let is_held_by_breaker = session.turn.is_failing && self.outages_in_a_row >= OUTAGES_IN_A_ROW;
+            let has_slot = session.window.iter().any(|work| work.is_running() && work.calls == 1);
             if !is_held_by_breaker
                 && !has_slot
-                && let Some(others) = &mut tenure.turn.overtaken_by
+                && let Some(others) = &mut session.turn.overtaken_by
             {
                 ensure(others.insert(started), "passed over a partition twice")?;
             }
@@ -462,18 +466,18 @@ impl<'a> Model<'a> {
     fn end(&mut self, event: &ConsumerEvent, returned: EventId, end: CallEnd) -> Judgement {
         let (rules, at, is_aborted) = (self.rules, event.at, self.is_aborted);
         self.counts.in_work -= 1;
-        let (tenure, index) = self.find(event.partition, returned)?;
-        let is_drain_over = tenure.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
-        let may_be_cancelled = is_aborted || tenure.lost_at.is_some() || is_drain_over;
-        let work = &mut tenure.window[index];
+        let (session, index) = self.find(event.partition, returned)?;
+        let is_drain_over = session.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
+        let may_be_cancelled = is_aborted || session.lost_at.is_some() || is_drain_over;
+        let work = &mut session.window[index];
         let Progress::RunningSince(since) = work.progress else { return Err("ended without a start") };
         let timeout_at = rules.handler_timeout.map(|timeout| work.own_work_since + timeout);
         ensure(rules.may_freeze || timeout_at.is_none_or(|due| at <= due + SLACK), "ran beyond its timeout")?;
         work.progress = match end {
             CallEnd::Succeeded => {
-                tenure.finish(index);
-                tenure.turn.is_failing = false;
-                tenure.turn.slowest_success = tenure.turn.slowest_success.max(at - since);
+                session.finish(index);
+                session.turn.is_failing = false;
+                session.turn.slowest_success = session.turn.slowest_success.max(at - since);
                 self.outages_in_a_row = 0;
                 return Ok(());
             }
@@ -484,7 +488,7 @@ impl<'a> Model<'a> {
             CallEnd::Unavailable | CallEnd::DroppedInDependency => {
                 work.outages += 1;
                 work.progress = Progress::UnavailableUntil(at + rules.pause.min(OUTAGE_BACKOFF_MAX));
-                tenure.turn.is_failing = true;
+                session.turn.is_failing = true;
                 self.outages_in_a_row += 1;
                 return Ok(());
             }
@@ -506,18 +510,18 @@ impl<'a> Model<'a> {
     /// `content` is None if the write has failed.
     fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Judgement {
         let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
-        let (tenure, index) = self.find(event.partition, returned)?;
+        let (session, index) = self.find(event.partition, returned)?;
         let Work { point: Point { offset, .. }, calls, outages, queued_at, progress, .. } =
-            tenure.window[index];
+            session.window[index];
         let has_no_attempts = matches!(progress, Progress::Exhausted { .. } | Progress::NotWritten);
         ensure(has_no_attempts, "wrote a dead letter for a record with attempts")?;
         let Some(content) = content else {
-            tenure.window[index].progress = Progress::NotWritten;
+            session.window[index].progress = Progress::NotWritten;
             self.given_up.entry((event.partition, offset)).or_default();
             self.gave_up_at = Some(event.at);
             return Ok(());
         };
-        tenure.finish(index);
+        session.finish(index);
         self.counts.dead_letters += 1;
         ensure(
             self.counts.dead_letters <= self.acknowledgements,
@@ -533,17 +537,17 @@ impl<'a> Model<'a> {
 
     fn release(&mut self, id: EventId, event: &ConsumerEvent, verdict: &mut Verdict) -> Judgement {
         let (history, rules, at) = (self.history, self.rules, event.at);
-        let tenure = self.tenures.entry(event.partition).or_default();
-        tenure.is_released = true;
-        ensure(!tenure.window.iter().any(Work::is_running), "released a partition with running handlers")?;
-        if tenure.lost_at.is_some() || self.is_aborted {
-            return ensure(tenure.lost_at.is_none_or(|lost_at| lost_at == at), "kept a lost partition");
+        let session = self.sessions.entry(event.partition).or_default();
+        session.is_released = true;
+        ensure(!session.window.iter().any(Work::is_running), "released a partition with running handlers")?;
+        if session.lost_at.is_some() || self.is_aborted {
+            return ensure(session.lost_at.is_none_or(|lost_at| lost_at == at), "kept a lost partition");
         }
-        let since = tenure.draining_since.ok_or("released a partition without a reason")?;
+        let since = session.draining_since.ok_or("released a partition without a reason")?;
         let deadline = since + rules.drain_timeout;
         let commit_timeout =
-            if tenure.revoked_at.is_some() { rules.commit_timeout } else { SHUTDOWN_COMMIT_TIMEOUT };
-        let release_at = deadline.max(tenure.revoked_at.unwrap_or_default()) + commit_timeout;
+            if session.revoked_at.is_some() { rules.commit_timeout } else { SHUTDOWN_COMMIT_TIMEOUT };
+        let release_at = deadline.max(session.revoked_at.unwrap_or_default()) + commit_timeout;
         ensure(rules.may_freeze || at <= release_at + SLACK, "drained beyond its deadline")?;
         // A record that cannot be finished in time makes the later ones come again anyway.
         let is_too_late = |work: &Work| match work.progress {
@@ -552,19 +556,20 @@ impl<'a> Model<'a> {
             Progress::Exhausted { .. } => !rules.has_dead_letters,
             progress => progress == Progress::NotWritten,
         };
-        let oldest = tenure.window.front().filter(|work| Some(work.returned) <= tenure.highest_started);
+        let oldest = session.window.front().filter(|work| Some(work.returned) <= session.highest_started);
         ensure(at >= deadline || oldest.is_none_or(is_too_late), "ended its drain with unfinished records")?;
         let consumer = &history.consumers.consumers[event.consumer.0];
         // A member with KIP-848 needs version 9 of OffsetCommit, and a static member version 7. `positions` checks that error.
         let cannot_commit = history.consumers.has_old_commits
             && (consumer.setting("group.protocol") == Some("consumer")
                 || consumer.setting("group.instance.id").is_some());
-        let mut complete = tenure.commits.iter().filter(|(offset, _)| Some(*offset) >= tenure.finished_until);
+        let mut complete =
+            session.commits.iter().filter(|(offset, _)| Some(*offset) >= session.finished_until);
         let is_committed = (complete.clone())
             .any(|(_, response)| matches!(response, CommitResponse::Accepted(before) if *before <= id));
-        let has_waited = at >= since.max(tenure.worked_at) + commit_timeout;
+        let has_waited = at >= since.max(session.worked_at) + commit_timeout;
         // After a seek or a reset, the position to commit is no longer that of the finished records.
-        if tenure.has_jumped || has_waited || tenure.finished_until.is_none() || is_committed {
+        if session.has_jumped || has_waited || session.finished_until.is_none() || is_committed {
             verdict.judge(Check::Processors, None, None);
             return Ok(());
         }
@@ -602,7 +607,7 @@ impl<'a> Model<'a> {
             progress => progress == Progress::Waiting,
         };
         ensure(
-            !self.tenures.values().any(|tenure| tenure.has_ready(rules, is_due)),
+            !self.sessions.values().any(|session| session.has_ready(rules, is_due)),
             "held up a record whose key is free",
         )
     }
@@ -614,18 +619,18 @@ impl<'a> Model<'a> {
         }
         let counted = |of: WorkMetrics| (of.in_work, of.retries, of.dead_letters);
         ensure(counted(measured) == counted(self.counts), "wrong counts in the metrics")?;
-        let tenures = || self.tenures.values().filter(|tenure| !tenure.is_released);
-        let waiting = tenures().flat_map(Tenure::unfinished).count() - self.counts.in_work;
-        let is_all_admitted = |tenure: &Tenure| {
-            tenure.draining_since.is_none()
-                && tenure.admitted(&self.rules).count() == tenure.unfinished().count()
+        let sessions = || self.sessions.values().filter(|session| !session.is_released);
+        let waiting = sessions().flat_map(ReaderSession::unfinished).count() - self.counts.in_work;
+        let is_all_admitted = |session: &ReaderSession| {
+            session.draining_since.is_none()
+                && session.admitted(&self.rules).count() == session.unfinished().count()
         };
         let is_right =
-            measured.waiting == waiting || measured.waiting < waiting && !tenures().all(is_all_admitted);
+            measured.waiting == waiting || measured.waiting < waiting && !sessions().all(is_all_admitted);
         ensure(is_right, "wrong number of waiting records in the metrics")?;
         let age = |of: fn(&Work) -> Option<Duration>| {
-            tenures()
-                .flat_map(Tenure::unfinished)
+            sessions()
+                .flat_map(ReaderSession::unfinished)
                 .filter_map(of)
                 .min()
                 .map_or(Duration::ZERO, |first| at - first)

@@ -129,7 +129,7 @@ impl<'a> Conditions<'a> {
     }
 
     /// Whether Kafka's producer would write each batch at the first attempt.
-    pub(super) fn is_untroubled(&self) -> bool {
+    pub(super) fn is_fault_free(&self) -> bool {
         self.is_undisturbed && !self.may_be_refused
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::markers::{Fate, Written, first_unknown, in_two_topics, written};
+use super::markers::{TransactionState, Written, first_unknown, in_two_topics, written};
 use super::verdict::{Check, Verdict};
 use crate::history::{Excuse, History, QueuedRecord, SHARE_STATE_TOPIC, ShareRules};
 use crate::plan::{LEDGER, TOPIC};
@@ -25,7 +25,9 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let (kind, excuse) = match log.get(id) {
             None => (Some("delivered but not in the log"), None),
             Some(written)
-                if rules.is_read_committed && record.is_returned && written.fate != Fate::Committed =>
+                if rules.is_read_committed
+                    && record.is_returned
+                    && written.transaction_state != TransactionState::Committed =>
             {
                 (Some("aborted record was delivered"), written.excuse())
             }
@@ -100,7 +102,7 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
         }
         started == partition
             && !record.is_some_and(is_handled)
-            && (written.fate == Fate::Committed || !rules.is_read_committed)
+            && (written.transaction_state == TransactionState::Committed || !rules.is_read_committed)
             && written.is_kept(history)
     });
     let since = wiped_at.map_or(Duration::ZERO, |at| *at + Duration::from_millis(1));

@@ -61,7 +61,7 @@ fn fine() -> History {
         held: vec![held(1, TOPIC), held(2, TOPIC)],
         assignments: [(0, vec![1, 2])].into(),
         healed_at: at(10),
-        calm_at: Some(at(30)),
+        recovered_at: Some(at(30)),
         ..History::default()
     };
     let mut builder = BatchBuilder::new(Vec::new());
@@ -159,7 +159,7 @@ fn checker_finds_two_leaders_in_one_epoch() {
 
 #[test]
 fn checker_finds_a_cluster_that_does_not_recover() {
-    finds("no calm", |history| history.calm_at = None);
+    finds("no calm", |history| history.recovered_at = None);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use milena::{Error, Result, TopicPartition};
 use super::operator::Control;
 use super::program::{Program, partition_of};
 use crate::history::{Partition, Release, Step};
-use crate::plan::{CommitStyle, Habit};
+use crate::plan::{CommitStyle, UsagePattern};
 
 pub(super) struct Listener {
     program: Arc<Program>,
@@ -44,7 +44,7 @@ impl RebalanceListener for Listener {
         let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
         for partition in &partitions {
             program.begin(*partition, Step::Assigned(StartAt::Committed));
-            if program.follows(Habit::Seeks, 6) {
+            if program.follows(UsagePattern::Seeks, 6) {
                 Control::Member(control.clone()).seek(&program, *partition, program.random_start(None));
             }
         }

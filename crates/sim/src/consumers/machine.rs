@@ -10,25 +10,25 @@ use super::program::Program;
 use super::reading::Order;
 use super::settling::unsettled_partitions;
 use super::{member, standalone};
-use crate::chance::Chance;
 use crate::faults::blocked;
 use crate::network::MachineId;
 use crate::note;
-use crate::plan::{ConsumerPlan, Habit, SIDE_TOPIC, ms, secs};
+use crate::plan::{ConsumerPlan, SIDE_TOPIC, UsagePattern, ms, secs};
 use crate::process::Process;
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
 
-/// The habits that the machine starts at a random time.
-const DISTURBANCES: [Habit; 9] = [
-    Habit::Stalls,
-    Habit::Fails,
-    Habit::Stops,
-    Habit::IsCancelled,
-    Habit::Resubscribes,
-    Habit::LooksUp,
-    Habit::Freezes,
-    Habit::Crashes,
-    Habit::IsCutOff,
+/// The usage patterns that the machine starts at a random time.
+const DISTURBANCES: [UsagePattern; 9] = [
+    UsagePattern::Stalls,
+    UsagePattern::Fails,
+    UsagePattern::Stops,
+    UsagePattern::IsCancelled,
+    UsagePattern::Resubscribes,
+    UsagePattern::LooksUp,
+    UsagePattern::Freezes,
+    UsagePattern::Crashes,
+    UsagePattern::IsCutOff,
 ];
 /// How long a consumer with extreme settings runs at most. It may send requests without a pause.
 const EXTREME_LIFETIME: Duration = Duration::from_secs(3);
@@ -39,19 +39,20 @@ struct Running {
     process: Process,
     orders: mpsc::UnboundedSender<Order>,
     cancel: Option<oneshot::Sender<()>>,
-    chance: Chance,
+    rng: SimRng,
     /// When the faults end, since the start of the run.
     until: Duration,
 }
 
 /// Runs one program after the other.
 pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
-    let mut chance = sim.plan.swarm.chance(&format!("{}-machine", plan.name));
+    let mut rng = sim.plan.choices.rng(&format!("{}-machine", plan.name));
     let (until, is_member) = (sim.now() + sim.plan.faults_for, sim.plan.consumers.coordinator.is_some());
-    let mut closes_last =
-        is_member && sim.plan.consumers.has(Habit::ClosesLast) && machine == sim.plan.consumer_ids().start;
+    let mut closes_last = is_member
+        && sim.plan.consumers.has(UsagePattern::ClosesLast)
+        && machine == sim.plan.consumer_ids().start;
     sim.history().consumers.changing_machines += usize::from(closes_last);
-    if plan.is_prompt && sim.plan.consumers.habits.is_empty() {
+    if plan.is_prompt && sim.plan.consumers.usage.is_empty() {
         sim.history().prompt_consumers.insert(machine);
     }
     if sim.plan.consumers.has_backlog {
@@ -61,18 +62,18 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
     }
     loop {
         sim.history().consumers.changing_machines += 1;
-        let longest = secs(chance.pick(&[0, 1, 1, 8])).min(until.saturating_sub(sim.now()));
-        sleep(chance.time(ms(1), if is_member { longest } else { ms(1) })).await;
-        let extreme = plan.extreme.as_ref().filter(|_| sim.now() < until && chance.percent(60));
-        let program = Program::new(&sim, machine, &plan, extreme, chance.fork());
-        let mut running = Running::start(&program, is_member, chance.fork(), until);
+        let longest = secs(rng.pick(&[0, 1, 1, 8])).min(until.saturating_sub(sim.now()));
+        sleep(rng.time(ms(1), if is_member { longest } else { ms(1) })).await;
+        let extreme = plan.extreme.as_ref().filter(|_| sim.now() < until && rng.percent(60));
+        let program = Program::new(&sim, machine, &plan, extreme, rng.fork());
+        let mut running = Running::start(&program, is_member, rng.fork(), until);
         if extreme.is_some() {
             running.run_briefly().await;
         }
         sim.history().consumers.changing_machines -= 1;
         if extreme.is_none() {
             running.disturb().await;
-            if closes_last && running.close_when_calm().await {
+            if closes_last && running.close_when_stable().await {
                 closes_last = false;
                 sim.history().consumers.changing_machines -= 1;
             }
@@ -80,7 +81,7 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
         running.process.ended().await;
         // The end of the program also ends its other tasks, and a close in the background.
         running.process.crash();
-        if program.troubles.lock().needs_offset_reset {
+        if program.pending_faults.lock().needs_offset_reset {
             plan.settings.set("auto.offset.reset", "earliest");
         }
         // With this timeout, a processor ends while one of its topics is missing. The side topic does not return after the faults, so
@@ -96,7 +97,7 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
 }
 
 impl Running {
-    fn start(program: &Arc<Program>, is_member: bool, chance: Chance, until: Duration) -> Self {
+    fn start(program: &Arc<Program>, is_member: bool, rng: SimRng, until: Duration) -> Self {
         let ((orders, inbox), (cancel, cancelled)) = (mpsc::unbounded_channel(), oneshot::channel());
         let (sim, own) = (&program.sim, Arc::clone(program));
         let process = if is_member {
@@ -104,7 +105,7 @@ impl Running {
         } else {
             Process::start(sim, program.machine, standalone::run(own, inbox, cancelled))
         };
-        Self { program: Arc::clone(program), process, orders, cancel: Some(cancel), chance, until }
+        Self { program: Arc::clone(program), process, orders, cancel: Some(cancel), rng, until }
     }
 
     /// Waits for some time. Returns false if the process has ended.
@@ -121,7 +122,7 @@ impl Running {
     }
 
     async fn run_briefly(&mut self) {
-        let lifetime = self.chance.time(ms(1), EXTREME_LIFETIME);
+        let lifetime = self.rng.time(ms(1), EXTREME_LIFETIME);
         self.runs_for(lifetime).await;
         self.cancel();
         self.process.ended().await;
@@ -130,29 +131,29 @@ impl Running {
     /// Disturbs the program until it has ended, or the faults end.
     async fn disturb(&mut self) {
         let sim = Arc::clone(&self.program.sim);
-        let habits: Vec<_> =
-            DISTURBANCES.into_iter().filter(|habit| sim.plan.consumers.has(*habit)).collect();
-        while !habits.is_empty() {
-            let longest = secs(self.chance.pick(&[1, 5, 15]));
-            let pause = self.chance.time(ms(1), longest);
+        let usage: Vec<_> =
+            DISTURBANCES.into_iter().filter(|usage_pattern| sim.plan.consumers.has(*usage_pattern)).collect();
+        while !usage.is_empty() {
+            let longest = secs(self.rng.pick(&[1, 5, 15]));
+            let pause = self.rng.time(ms(1), longest);
             if sim.now() + pause >= self.until || !self.runs_for(pause).await {
                 return;
             }
-            let longest = secs(self.chance.pick(&[1, 12]));
-            let (habit, lasts) = (
-                self.chance.pick(&habits),
-                self.chance.time(ms(1), longest).min(self.until.saturating_sub(sim.now())),
+            let longest = secs(self.rng.pick(&[1, 12]));
+            let (usage_pattern, lasts) = (
+                self.rng.pick(&usage),
+                self.rng.time(ms(1), longest).min(self.until.saturating_sub(sim.now())),
             );
-            note!(sim.trace, "fault: c{} {habit:?} for {lasts:?}", self.program.machine);
-            match habit {
-                Habit::Stalls => self.program.troubles.lock().stall = Some(lasts),
-                Habit::Fails => self.program.troubles.lock().fails = true,
-                Habit::Stops => self.order(Order::Stop),
-                Habit::IsCancelled => self.cancel(),
-                Habit::Resubscribes => self.order(Order::Resubscribe),
-                Habit::LooksUp => self.order(Order::LookUp),
-                Habit::Freezes => self.freeze(lasts).await,
-                Habit::IsCutOff => {
+            note!(sim.trace, "fault: c{} {usage_pattern:?} for {lasts:?}", self.program.machine);
+            match usage_pattern {
+                UsagePattern::Stalls => self.program.pending_faults.lock().stall = Some(lasts),
+                UsagePattern::Fails => self.program.pending_faults.lock().fails = true,
+                UsagePattern::Stops => self.order(Order::Stop),
+                UsagePattern::IsCancelled => self.cancel(),
+                UsagePattern::Resubscribes => self.order(Order::Resubscribe),
+                UsagePattern::LooksUp => self.order(Order::LookUp),
+                UsagePattern::Freezes => self.freeze(lasts).await,
+                UsagePattern::IsCutOff => {
                     let own = MachineId::Client(self.program.machine);
                     let brokers = sim.hosts.iter().map(|host| MachineId::Broker(host.id));
                     blocked(&sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
@@ -164,27 +165,27 @@ impl Running {
     }
 
     async fn freeze(&mut self, lasts: Duration) {
-        self.program.troubles.lock().freezes += 1;
+        self.program.pending_faults.lock().freezes += 1;
         self.process.freeze();
         sleep(lasts).await;
-        self.program.troubles.lock().freezes += 1;
+        self.program.pending_faults.lock().freezes += 1;
         self.process.resume();
     }
 
     /// Stops the program when its group has settled. Returns false if it has ended before.
-    async fn close_when_calm(&mut self) -> bool {
+    async fn close_when_stable(&mut self) -> bool {
         let sim = Arc::clone(&self.program.sim);
-        let mut calm_checks = 0;
+        let mut stable_checks = 0;
         // The member needs some heartbeats to notice that its coordinator has moved.
-        while calm_checks < 8 {
+        while stable_checks < 8 {
             if !self.runs_for(ms(500)).await {
                 return false;
             }
-            let is_calm = sim.phase() == Phase::Draining && unsettled_partitions(&sim).is_none();
-            calm_checks = if is_calm { calm_checks + 1 } else { 0 };
+            let is_stable = sim.phase() == Phase::Draining && unsettled_partitions(&sim).is_none();
+            stable_checks = if is_stable { stable_checks + 1 } else { 0 };
         }
         let is_in_group = !self.program.owned().is_empty();
-        self.order(if is_in_group { Order::StopCalmly } else { Order::Stop });
+        self.order(if is_in_group { Order::StopWithoutFaults } else { Order::Stop });
         self.process.ended().await;
         true
     }

@@ -15,12 +15,12 @@ use super::processor;
 use super::program::{Program, partition_of, public};
 use super::reading::{ERROR_BACKOFF, LoopEnd, Order, Reading, Source};
 use crate::history::{NO_PARTITION, Release, Step};
-use crate::plan::{CommitStyle, Habit, ReadStyle, SIDE_TOPIC, SUBSCRIPTIONS, Selection, ms, secs};
+use crate::plan::{CommitStyle, ReadStyle, SIDE_TOPIC, SUBSCRIPTIONS, Selection, UsagePattern, ms, secs};
 use crate::process;
 use crate::sim::Phase;
 
 /// The timeout of a close that must commit and leave. A third of it is enough for that with the longest backoff.
-const CALM_CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
+const FAULT_FREE_CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs until it is stopped, cancelled, or a handler fails.
 pub(super) async fn run(
@@ -101,13 +101,14 @@ async fn read(
 
 async fn resubscribe(program: &Program, consumer: &mut GroupConsumer) {
     let has_two_topics = program.sim.plan.consumers.side_topic.is_some();
-    if !has_two_topics || program.chance().one_in(3) {
+    if !has_two_topics || program.rng().one_in(3) {
         consumer.mark_handled();
-        let patience = if program.follows(Habit::DropsFutures, 2) { program.up_to(ms(50)) } else { secs(5) };
+        let patience =
+            if program.follows(UsagePattern::DropsFutures, 2) { program.up_to(ms(50)) } else { secs(5) };
         // Its error is that of a callback.
         let _any = timeout(patience, consumer.unsubscribe()).await;
     }
-    let topics = if has_two_topics { program.chance().pick(&SUBSCRIPTIONS) } else { program.plan.topics };
+    let topics = if has_two_topics { program.rng().pick(&SUBSCRIPTIONS) } else { program.plan.topics };
     subscribe(program, consumer, topics);
 }
 
@@ -133,7 +134,7 @@ async fn start_readers(
             biased;
             Some(order) = orders.recv() => {
                 match order {
-                    Order::Stop | Order::StopCalmly => return LoopEnd::Ordered(order),
+                    Order::Stop | Order::StopWithoutFaults => return LoopEnd::Ordered(order),
                     Order::LookUp | Order::Resubscribe => {}
                 }
                 continue;
@@ -190,16 +191,19 @@ async fn close<F: Future<Output = Result<()>>>(
 ) {
     use GroupMembershipOperation::{Default, LeaveGroup, RemainInGroup};
     program.with_state(|state| state.topics.clear());
-    if end == LoopEnd::Ordered(Order::StopCalmly) {
-        return close_calmly(program, close(CALM_CLOSE_TIMEOUT, Default)).await;
+    if end == LoopEnd::Ordered(Order::StopWithoutFaults) {
+        return close_without_faults(program, close(FAULT_FREE_CLOSE_TIMEOUT, Default)).await;
     }
-    if program.chance().one_in(4) {
+    if program.rng().one_in(4) {
         drop(close);
     } else {
-        let limit = ms(program.chance().pick(&[0, 5, 100, 1_000, 1_000, 5_000]));
-        let operation = program.chance().pick(&[Default, Default, Default, LeaveGroup, RemainInGroup]);
-        let patience =
-            if program.follows(Habit::DropsFutures, 3) { program.up_to(ms(50)) } else { Duration::MAX };
+        let limit = ms(program.rng().pick(&[0, 5, 100, 1_000, 1_000, 5_000]));
+        let operation = program.rng().pick(&[Default, Default, Default, LeaveGroup, RemainInGroup]);
+        let patience = if program.follows(UsagePattern::DropsFutures, 3) {
+            program.up_to(ms(50))
+        } else {
+            Duration::MAX
+        };
         if let Ok(closed) = timeout(patience, program.within("close", limit, close(limit, operation))).await {
             return closed.unwrap_or_else(|_| program.sim.visit("the close of a member failed"));
         }
@@ -208,7 +212,7 @@ async fn close<F: Future<Output = Result<()>>>(
     sleep(program.up_to(secs(1))).await;
 }
 
-async fn close_calmly(program: &Program, close: impl Future<Output = Result<()>>) {
+async fn close_without_faults(program: &Program, close: impl Future<Output = Result<()>>) {
     let called = program.next_event();
     let expected: Vec<_> = program.with_state(|state| {
         let handled =
@@ -217,9 +221,9 @@ async fn close_calmly(program: &Program, close: impl Future<Output = Result<()>>
         handled.map(|(partition, _)| *partition).chain(leaves.then_some(NO_PARTITION)).collect()
     });
     // A reader or a callback may need more time than the close has.
-    let is_busy = program.chance().percent(50);
-    program.troubles.lock().stall = is_busy.then_some(CALM_CLOSE_TIMEOUT * 2);
-    match program.within("close", CALM_CLOSE_TIMEOUT, close).await {
+    let is_busy = program.rng().percent(50);
+    program.pending_faults.lock().stall = is_busy.then_some(FAULT_FREE_CLOSE_TIMEOUT * 2);
+    match program.within("close", FAULT_FREE_CLOSE_TIMEOUT, close).await {
         Err(error) if !is_busy => program.note_error(&error),
         _ => program.sim.visit("a member closed in a healthy cluster"),
     }

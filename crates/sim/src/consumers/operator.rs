@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::program::{Program, public};
 use crate::history::{Partition, Step};
-use crate::plan::{Habit, ms, secs};
+use crate::plan::{UsagePattern, ms, secs};
 use crate::sim::{Phase, Trigger};
 
 /// The control of either kind of consumer.
@@ -54,9 +54,9 @@ impl Control {
 
     /// Makes several calls for one partition without an `await`, so that the driver sees only their combined effect.
     pub(super) fn call_in_burst(&self, program: &Program, partition: Partition) {
-        let count = program.chance().range(2, 5);
+        let count = program.rng().range(2, 5);
         for _ in 0..count {
-            let call = program.chance().below(5);
+            let call = program.rng().below(5);
             match (call, self) {
                 (0, Self::Member(control)) => drop(control.commit_async()),
                 (0..=2, _) => self.seek(program, partition, program.random_start(self.position(partition))),
@@ -72,12 +72,12 @@ impl Control {
         while program.sim.phase() == Phase::Running {
             sleep(program.up_to(secs(2))).await;
             let owned = program.owned();
-            let Some(&partition) = owned.get(program.chance().index(owned.len())) else { continue };
-            if program.follows(Habit::Seeks, 4) {
+            let Some(&partition) = owned.get(program.rng().index(owned.len())) else { continue };
+            if program.follows(UsagePattern::Seeks, 4) {
                 self.seek(&program, partition, program.random_start(self.position(partition)));
             }
-            if program.follows(Habit::Pauses, 2) {
-                let is_paused = program.chance().percent(50);
+            if program.follows(UsagePattern::Pauses, 2) {
+                let is_paused = program.rng().percent(50);
                 self.set_paused(&program, partition, is_paused);
                 paused.push(partition);
             }

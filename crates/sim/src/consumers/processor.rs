@@ -19,28 +19,28 @@ use tokio::time::{Instant, sleep};
 use super::operator::Control;
 use super::program::{Polled, Program, error_partition, partition_of};
 use super::reading::Order;
+use crate::choices::DrawnSettings;
 use crate::history::{
     CallEnd, DEAD_LETTER_TOPIC, EventId, InputId, NO_PARTITION, Partition, ProcessorRules, Release, Step,
     WorkMetrics, WorkStep, content_hash,
 };
 use crate::operator::topics;
-use crate::plan::{DatabasePlan, Habit, ProcessorPlan, ms, secs};
+use crate::plan::{DatabasePlan, ProcessorPlan, UsagePattern, ms, secs};
 use crate::sim::{Phase, Sim};
-use crate::swarm::Drawn;
 use crate::{note, process};
 
 /// The time until a program that has failed starts again. Meanwhile, the error explains why it has no partitions.
 const RESTART_PAUSE: Duration = Duration::from_secs(7);
 
 pub(super) async fn create_dead_letter_topic(sim: Arc<Sim>) {
-    let mut settings = Drawn::default();
+    let mut settings = DrawnSettings::default();
     for (name, value) in
         [("cleanup.policy", "delete"), ("min.insync.replicas", "1"), ("message.timestamp.type", "CreateTime")]
     {
         settings.set(name, value);
     }
     // The first dead letters may have to wait for their topic.
-    sleep(secs(sim.plan.swarm.pick("dead-letter-topic-delay", &[0, 0, 6]))).await;
+    sleep(secs(sim.plan.choices.pick("dead-letter-topic-delay", &[0, 0, 6]))).await;
     // A cluster that has lost all its data needs the topic again.
     loop {
         topics::create(&sim, DEAD_LETTER_TOPIC, 1, &settings, Instant::now() + secs(10)).await;
@@ -81,15 +81,15 @@ pub(super) async fn run(
         Ok(processor) => processor,
         Err(error) => return program.note_error(&error),
     };
-    let mut calm_since = None;
+    let mut stable_since = None;
     let shutdown = async {
         let mut order = orders.recv().await;
         while matches!(order, Some(Order::LookUp | Order::Resubscribe)) {
             order = orders.recv().await;
         }
         program.with_state(|state| state.topics.clear());
-        calm_since = Some(service.record(NO_PARTITION, WorkStep::Shutdown))
-            .filter(|_| order == Some(Order::StopCalmly));
+        stable_since = Some(service.record(NO_PARTITION, WorkStep::Shutdown))
+            .filter(|_| order == Some(Order::StopWithoutFaults));
     };
     let abort = async {
         let _any = cancelled.await;
@@ -104,12 +104,13 @@ pub(super) async fn run(
     match result {
         Some(Ok(())) => {
             service.record(NO_PARTITION, WorkStep::Completed);
-            if let Some(called) = calm_since.filter(|_| program.settings.get("group.instance.id").is_none()) {
+            if let Some(called) = stable_since.filter(|_| program.settings.get("group.instance.id").is_none())
+            {
                 program.record(NO_PARTITION, Step::Closed { called });
             }
         }
         Some(Err(error)) => {
-            service.note_error(&error, calm_since.is_some());
+            service.note_error(&error, stable_since.is_some());
             sleep(RESTART_PAUSE).await;
         }
         // The consumer closes in the background, until the process ends.
@@ -210,7 +211,7 @@ impl Service {
             commit_timeout: (self.max_poll_interval() / 6).min(secs(10)),
             is_healthy: !program.sim.plan.has_faults && !is_extreme,
             has_short_rebalance_timeout: self.has_short_rebalance_timeout(),
-            may_freeze: program.sim.plan.consumers.has(Habit::Freezes),
+            may_freeze: program.sim.plan.consumers.has(UsagePattern::Freezes),
         };
         program.with_state(|state| state.processor = Some(rules));
         let observer = Arc::clone(self);
@@ -341,12 +342,12 @@ impl Service {
         if is_running && !plan.work_time.is_zero() {
             sleep(program.up_to(plan.work_time)).await;
         }
-        let is_troubled = is_running && program.chance().below(1_000) < plan.trouble_per_mille;
-        let trouble = is_troubled.then(|| program.chance().below(10));
-        if trouble == Some(0) {
+        let has_fault = is_running && program.rng().below(1_000) < plan.faults_per_mille;
+        let fault = has_fault.then(|| program.rng().below(10));
+        if fault == Some(0) {
             sleep(program.up_to(self.max_poll_interval().min(secs(20)) * 2)).await;
         }
-        call.end = match (program.work().await, trouble) {
+        call.end = match (program.work().await, fault) {
             (true, None | Some(0)) => CallEnd::Succeeded,
             (_, Some(1 | 2)) => CallEnd::Refused,
             _ => CallEnd::Failed,
@@ -355,7 +356,7 @@ impl Service {
             CallEnd::Succeeded => Ok(()),
             CallEnd::Refused => Err(HandlerError::permanent("the record is invalid")),
             // Unlike `panic!`, this does not call the hook that reports panics as errors of the run.
-            _ if trouble == Some(3) => std::panic::resume_unwind(Box::new("the handler has a bug")),
+            _ if fault == Some(3) => std::panic::resume_unwind(Box::new("the handler has a bug")),
             _ => Err("the database is busy".into()),
         }
     }
@@ -368,7 +369,7 @@ impl Service {
             let period = self.started_at.elapsed().as_millis() / database.outage_time.as_millis();
             is_concerned && period % 2 == 1 && program.sim.phase() == Phase::Running
         };
-        if is_down() && program.chance().below(100) >= database.hang_percent {
+        if is_down() && program.rng().below(100) >= database.hang_percent {
             program.sim.visit("the database of a handler failed");
             return Err("the database is down");
         }
@@ -379,7 +380,7 @@ impl Service {
         Ok(())
     }
 
-    fn note_error(&self, error: &Error, is_calm: bool) {
+    fn note_error(&self, error: &Error, is_stable: bool) {
         let program = &self.program;
         note!(program.sim.trace, "c{} ends: {error}", program.machine);
         match (error_partition(error), error.offset()) {
@@ -387,12 +388,12 @@ impl Service {
                 program.sim.visit("a record ended a processor");
                 self.record(partition, WorkStep::GaveUp(offset));
             }
-            _ if error.kind() == ErrorKind::Timeout && error.code().is_none() && !is_calm => {
+            _ if error.kind() == ErrorKind::Timeout && error.code().is_none() && !is_stable => {
                 program.sim.visit("a processor could not commit at its end");
             }
             _ => program.note_error(error),
         }
         let has_no_position = matches!(error.kind(), ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated);
-        program.troubles.lock().needs_offset_reset = has_no_position;
+        program.pending_faults.lock().needs_offset_reset = has_no_position;
     }
 }

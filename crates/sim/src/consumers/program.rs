@@ -9,22 +9,22 @@ use milena::{ConsumerRecord, Error, TopicPartition};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{sleep, timeout};
 
-use crate::chance::Chance;
+use crate::choices::DrawnSettings;
 use crate::history::{
     ConsumerId, ConsumerState, EventId, InputId, NO_PARTITION, Owned, Partition, Point, Read, Release, Step,
 };
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::note;
-use crate::plan::{ConsumerPlan, Habit, SIDE_TOPIC, TOPIC, ms};
+use crate::plan::{ConsumerPlan, SIDE_TOPIC, TOPIC, UsagePattern, ms};
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
-use crate::swarm::Drawn;
 
 /// How much later than its deadline a call may return.
 const DEADLINE_SLACK: Duration = Duration::from_millis(100);
 
 /// What the machine has prepared for the program.
 #[derive(Debug, Default)]
-pub(super) struct Troubles {
+pub(super) struct PendingFaults {
     /// The next handler or callback needs this time.
     pub(super) stall: Option<Duration>,
     /// Whether the next handler or callback fails.
@@ -43,9 +43,9 @@ pub(super) struct Program {
     pub(super) plan: ConsumerPlan,
     pub(super) id: ConsumerId,
     pub(super) machine: u32,
-    pub(super) settings: Drawn,
-    pub(super) troubles: Mutex<Troubles>,
-    chance: Mutex<Chance>,
+    pub(super) settings: DrawnSettings,
+    pub(super) pending_faults: Mutex<PendingFaults>,
+    rng: Mutex<SimRng>,
 }
 
 impl Program {
@@ -53,8 +53,8 @@ impl Program {
         sim: &Arc<Sim>,
         machine: u32,
         plan: &ConsumerPlan,
-        extreme: Option<&Drawn>,
-        chance: Chance,
+        extreme: Option<&DrawnSettings>,
+        rng: SimRng,
     ) -> Arc<Self> {
         let consumers = &mut sim.history().consumers.consumers;
         let (id, mut settings) = (ConsumerId(consumers.len()), extreme.unwrap_or(&plan.settings).clone());
@@ -72,8 +72,8 @@ impl Program {
             "c{machine} starts {id:?}{}",
             if extreme.is_some() { " with extreme settings" } else { "" }
         );
-        let (sim, plan, chance) = (Arc::clone(sim), plan.clone(), Mutex::new(chance));
-        Arc::new(Self { sim, plan, id, machine, settings, troubles: Mutex::default(), chance })
+        let (sim, plan, rng) = (Arc::clone(sim), plan.clone(), Mutex::new(rng));
+        Arc::new(Self { sim, plan, id, machine, settings, pending_faults: Mutex::default(), rng })
     }
 
     /// The settings for `from_properties`.
@@ -82,22 +82,24 @@ impl Program {
         settings.chain([("bootstrap.servers", self.sim.plan.bootstrap())]).collect()
     }
 
-    pub(super) fn chance(&self) -> MutexGuard<'_, Chance> {
-        self.chance.lock()
+    pub(super) fn rng(&self) -> MutexGuard<'_, SimRng> {
+        self.rng.lock()
     }
 
     /// A random time up to `longest`.
     pub(super) fn up_to(&self, longest: Duration) -> Duration {
-        self.chance().time(Duration::ZERO, longest)
+        self.rng().time(Duration::ZERO, longest)
     }
 
-    /// Whether the program follows a habit now, as it does once in `odds` times until all faults are healed.
-    pub(super) fn follows(&self, habit: Habit, odds: u64) -> bool {
-        self.sim.phase() == Phase::Running && self.sim.plan.consumers.has(habit) && self.chance().one_in(odds)
+    /// Whether the program follows a usage pattern now, as it does once in `odds` times until all faults are healed.
+    pub(super) fn follows(&self, usage_pattern: UsagePattern, odds: u64) -> bool {
+        self.sim.phase() == Phase::Running
+            && self.sim.plan.consumers.has(usage_pattern)
+            && self.rng().one_in(odds)
     }
 
     pub(super) fn with_state<T>(&self, access: impl FnOnce(&mut ConsumerState) -> T) -> T {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         access(&mut self.sim.history().consumers.consumers[self.id.0])
     }
 
@@ -110,7 +112,7 @@ impl Program {
     }
 
     pub(super) fn record(&self, partition: Partition, step: Step) -> EventId {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         note!(self.sim.trace, "c{} {partition:?}: {step:?}", self.machine);
         self.sim.history().consumers.push(self.sim.now(), self.id, partition, step)
     }
@@ -134,7 +136,7 @@ impl Program {
 
     /// Records a record that a poll has returned.
     pub(super) fn receive(&self, record: ConsumerRecord) -> Polled {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         let (partition, offset) = (partition_of(&record.topic, record.partition), record.offset);
         let (timestamp, digest) = (record.timestamp, InputId::of(&record).digest);
         let topic_id = self.with_state(|state| {
@@ -161,15 +163,15 @@ impl Program {
 
     /// The work of a handler or of a callback. Returns whether it has succeeded.
     pub(super) async fn work(&self) -> bool {
-        let stall = self.troubles.lock().stall.take();
-        let pause = stall.or_else(|| self.follows(Habit::WorksSlowly, 3).then(|| self.up_to(ms(100))));
+        let stall = self.pending_faults.lock().stall.take();
+        let pause = stall.or_else(|| self.follows(UsagePattern::WorksSlowly, 3).then(|| self.up_to(ms(100))));
         if let Some(pause) = pause {
             sleep(pause).await;
         }
         // Most failures come in the middle of a poll's records.
         let fails =
-            self.troubles.lock().fails && self.sim.phase() == Phase::Running && self.chance().one_in(3);
-        self.troubles.lock().fails &= !fails;
+            self.pending_faults.lock().fails && self.sim.phase() == Phase::Running && self.rng().one_in(3);
+        self.pending_faults.lock().fails &= !fails;
         !fails
     }
 
@@ -198,12 +200,12 @@ impl Program {
 
     /// Returns a start for a seek or an assignment. `position` is where the consumer is now.
     pub(super) fn random_start(&self, position: Option<i64>) -> StartAt {
-        let mut chance = self.chance();
-        let offset = (position.unwrap_or(0) + chance.pick(&[-20, -3, -1, 0, 1, 3, 700])).max(0);
-        let timestamp = crate::sim::client_clock_ms(chance.time(ms(0), self.sim.now() * 2));
-        let tail = chance.pick(&[0, 2, 1_000]);
+        let mut rng = self.rng();
+        let offset = (position.unwrap_or(0) + rng.pick(&[-20, -3, -1, 0, 1, 3, 700])).max(0);
+        let timestamp = crate::sim::client_clock_ms(rng.time(ms(0), self.sim.now() * 2));
+        let tail = rng.pick(&[0, 2, 1_000]);
         let offset = StartAt::Offset(offset);
-        chance.pick(&[
+        rng.pick(&[
             offset,
             offset,
             offset,
@@ -223,11 +225,11 @@ impl Program {
     pub(super) async fn within<T>(&self, name: &str, limit: Duration, call: impl Future<Output = T>) -> T {
         let (mut call, mut wait) = (pin!(call), limit + DEADLINE_SLACK);
         loop {
-            let freezes = self.troubles.lock().freezes;
+            let freezes = self.pending_faults.lock().freezes;
             if let Ok(result) = timeout(wait, call.as_mut()).await {
                 return result;
             }
-            if self.troubles.lock().freezes == freezes {
+            if self.pending_faults.lock().freezes == freezes {
                 self.report(&format!("missed deadline: `{name}` has not ended within {limit:?}"));
                 return call.await;
             }

@@ -15,7 +15,7 @@ use super::memory;
 use super::operator::Control;
 use super::program::{Polled, Program, error_partition, partition_of};
 use crate::history::{ConsumerEvent, EventId, Partition, Step};
-use crate::plan::{CommitStyle, Habit, ReadStyle, ms};
+use crate::plan::{CommitStyle, ReadStyle, UsagePattern, ms};
 use crate::sim::Phase;
 use crate::{note, process};
 
@@ -31,7 +31,7 @@ const WORKER_QUEUE: usize = 30;
 pub(super) enum Order {
     Stop,
     /// Like `Stop`, and all is well: the consumer must commit and leave.
-    StopCalmly,
+    StopWithoutFaults,
     Resubscribe,
     LookUp,
 }
@@ -113,22 +113,22 @@ impl Reading {
     ) -> LoopEnd {
         let program = &self.program;
         loop {
-            if program.follows(Habit::CallsInBursts, 8) {
+            if program.follows(UsagePattern::CallsInBursts, 8) {
                 let owned = program.owned();
-                let index = program.chance().index(owned.len());
+                let index = program.rng().index(owned.len());
                 owned
                     .get(index)
                     .into_iter()
                     .for_each(|partition| self.control.call_in_burst(program, *partition));
             }
-            let has_timeout = program.follows(Habit::DropsFutures, 1);
+            let has_timeout = program.follows(UsagePattern::DropsFutures, 1);
             let commits_when_idle = self.worker.is_none() && self.must_commit();
             let polled = tokio::select! {
                 biased;
                 order = next_order(&mut orders, self.worker.as_ref()) => return order.map_or(LoopEnd::Failed, LoopEnd::Ordered),
                 polled = source.next() => polled,
                 () = sleep(ms(1) + program.up_to(ms(200))), if has_timeout => match program.plan.style {
-                    ReadStyle::Stream if program.chance().one_in(4) => return LoopEnd::NewStream,
+                    ReadStyle::Stream if program.rng().one_in(4) => return LoopEnd::NewStream,
                     _ => continue,
                 },
                 () = sleep(IDLE_TIMEOUT), if commits_when_idle => {
@@ -154,7 +154,7 @@ impl Reading {
             }
             if let Some((record, _)) = last
                 && !self.commit_after(&record, source.reader()).await
-                && program.follows(Habit::Fails, 1)
+                && program.follows(UsagePattern::Fails, 1)
             {
                 return LoopEnd::Failed;
             }
@@ -231,7 +231,7 @@ impl Reading {
         // A commit of each record would be too slow to catch up.
         let is_single = program.plan.style == ReadStyle::Stream || program.plan.has_worker;
         if control.lag(&super::program::public(partition)) > Some(10)
-            && !program.chance().one_in(if is_single { 10 } else { 3 })
+            && !program.rng().one_in(if is_single { 10 } else { 3 })
         {
             return true;
         }
@@ -249,7 +249,7 @@ impl Reading {
     /// Commits or stores a record of an earlier assignment or of a deleted topic. That must have no effect.
     async fn use_kept_record(&self, control: &GroupControl, partition: Partition, last: &ConsumerRecord) {
         let program = &self.program;
-        if !program.follows(Habit::KeepsRecords, 2) {
+        if !program.follows(UsagePattern::KeepsRecords, 2) {
             return;
         }
         let fresh = (last.clone(), program.next_event());
@@ -323,7 +323,7 @@ pub(super) async fn confirm(
         owned.filter_map(|(partition, owned)| Some((*partition, owned.handled?.offset))).collect()
     });
     let patience =
-        if program.follows(Habit::DropsFutures, 4) { program.up_to(ms(20)) } else { Duration::MAX };
+        if program.follows(UsagePattern::DropsFutures, 4) { program.up_to(ms(20)) } else { Duration::MAX };
     match timeout(patience, program.within("commit", program.api_timeout(), commit)).await {
         Ok(Ok(())) => {
             for (partition, offset) in covered {

@@ -49,8 +49,8 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
         ));
     }
     // Before KIP-814, a static leader that starts again is a follower. Then no member watches for new partitions (KAFKA-13435).
-    let has_no_leader =
-        history.group.has_reused_assignment() && sim.plan.swarm.choices().contains_key("versions/JoinGroup");
+    let has_no_leader = history.group.has_reused_assignment()
+        && sim.plan.choices.enabled().contains_key("versions/JoinGroup");
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()
@@ -113,7 +113,8 @@ fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
 
 /// Records the final positions, or why the consumers have not settled.
 pub(crate) fn collect(sim: &Sim) {
-    sim.history().consumers.has_old_commits = sim.plan.swarm.choices().contains_key("versions/OffsetCommit");
+    sim.history().consumers.has_old_commits =
+        sim.plan.choices.enabled().contains_key("versions/OffsetCommit");
     if let Some(reason) = unsettled(sim) {
         return sim.history().consumers.violations.push(reason);
     }

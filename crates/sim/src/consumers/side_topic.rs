@@ -30,10 +30,10 @@ pub(super) async fn fill(sim: Arc<Sim>, topic: SideTopic) {
 }
 
 async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Result<()> {
-    let mut chance = sim.plan.swarm.chance(SIDE_TOPIC);
+    let mut rng = sim.plan.choices.rng(SIDE_TOPIC);
     // Consumers may subscribe before the topic exists.
-    let longest = secs(chance.pick(&[0, 0, 5]));
-    sleep(chance.time(ms(0), longest)).await;
+    let longest = secs(rng.pick(&[0, 0, 5]));
+    sleep(rng.time(ms(0), longest)).await;
     let admin = Admin::new(sim.plan.bootstrap())?;
     // Many replicas would make the run slow.
     let replicas = if partitions > 4 || is_busy { 1 } else { sim.plan.brokers.len().min(3) };
@@ -69,13 +69,13 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Resul
     let (large, mut large_records) = ("x".repeat(LARGE), if is_busy { LARGE_RECORDS } else { 0 });
     while sim.phase() == Phase::Running {
         let partition =
-            i32::try_from(chance.range(is_busy.into(), (partitions - 1).unsigned_abs().into())).unwrap_or(0);
+            i32::try_from(rng.range(is_busy.into(), (partitions - 1).unsigned_abs().into())).unwrap_or(0);
         let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(partition).value("tiny")).await;
         for _ in 0..large_records.min(if sim.plan.consumers.has_backlog { 20 } else { 3 }) {
             let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(0).value(&large)).await;
             large_records -= 1;
         }
-        sleep(chance.time(ms(1), ms(if large_records > 0 { 100 } else { 600 }))).await;
+        sleep(rng.time(ms(1), ms(if large_records > 0 { 100 } else { 600 }))).await;
     }
     producer.close(ms(0)).await
 }

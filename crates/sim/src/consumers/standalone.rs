@@ -72,7 +72,7 @@ async fn read(
                     program.within("offsets_for", program.api_timeout(), consumer.offsets_for(starts)).await;
             }
             LoopEnd::NoMoreRecords => return program.report("ended, though the consumer is not closed"),
-            LoopEnd::Ordered(Order::Stop | Order::StopCalmly) | LoopEnd::Failed => return,
+            LoopEnd::Ordered(Order::Stop | Order::StopWithoutFaults) | LoopEnd::Failed => return,
         }
     }
 }

@@ -10,8 +10,8 @@ use milena_storage::fs::{FileSystem, OpenMode, read_file};
 use tokio::time::sleep;
 
 use super::{Stop, stop};
-use crate::chance::Chance;
 use crate::note;
+use crate::rng::SimRng;
 use crate::sim::{Host, Sim};
 
 /// The position of a batch's leader epoch. No checksum covers it, so no broker can notice a change.
@@ -46,9 +46,9 @@ impl Damage {
         stop(sim, host, how).await;
         if self != Self::ChangedByte || has_crashed {
             sim.note_disk_loss(host.id, !matches!(self, Self::Emptied | Self::LostLog));
-            let mut chance = sim.chance("damage", broker).fork();
+            let mut rng = sim.rng("damage", broker).fork();
             // Another fault may make the disk fail.
-            let result = self.destroy(host, &mut chance);
+            let result = self.destroy(host, &mut rng);
             note!(sim.trace, "the disk of b{}: {self:?} {result:?}", host.id);
         }
         sleep(lasts).await;
@@ -57,7 +57,7 @@ impl Damage {
     }
 
     /// Returns the destroyed file or directory.
-    fn destroy(self, host: &Host, chance: &mut Chance) -> io::Result<PathBuf> {
+    fn destroy(self, host: &Host, rng: &mut SimRng) -> io::Result<PathBuf> {
         if self == Self::Emptied {
             return host.erase_disk().map(|()| host.config().data_dir.clone());
         }
@@ -75,7 +75,7 @@ impl Damage {
             Self::ChangedByte => segments.iter().filter(is_last).collect(),
             _ => segments.iter().collect(),
         };
-        let path = *candidates.get(chance.index(candidates.len())).ok_or(io::ErrorKind::NotFound)?;
+        let path = *candidates.get(rng.index(candidates.len())).ok_or(io::ErrorKind::NotFound)?;
         let dir = path.parent().ok_or(io::ErrorKind::NotFound)?;
         match self {
             Self::Emptied | Self::LostLog => {
@@ -88,25 +88,25 @@ impl Damage {
             }
             Self::ShortSegment => {
                 let file = fs.open(path, OpenMode::ReadWrite)?;
-                file.truncate(chance.below(file.len()?))?;
+                file.truncate(rng.below(file.len()?))?;
                 file.sync_all()?;
             }
-            Self::ChangedByte => change_byte(fs, path, chance)?,
+            Self::ChangedByte => change_byte(fs, path, rng)?,
         }
         Ok(path.clone())
     }
 }
 
-fn change_byte(fs: &dyn FileSystem, path: &Path, chance: &mut Chance) -> io::Result<()> {
+fn change_byte(fs: &dyn FileSystem, path: &Path, rng: &mut SimRng) -> io::Result<()> {
     let content = read_file(fs, path, usize::MAX)?;
     let sizes: Vec<_> =
         RecordBatches::new(content.clone()).flatten().map(|batch| batch.bytes().len()).collect();
-    let index = chance.index(sizes.len());
-    let within = chance.index(*sizes.get(index).ok_or(io::ErrorKind::NotFound)?);
+    let index = rng.index(sizes.len());
+    let within = rng.index(*sizes.get(index).ok_or(io::ErrorKind::NotFound)?);
     let position =
         sizes[..index].iter().sum::<usize>() + if LEADER_EPOCH.contains(&within) { 0 } else { within };
     let file = fs.open(path, OpenMode::ReadWrite)?;
-    file.write_all_at(&mut [IoSlice::new(&[content[position] ^ 1 << chance.below(8)])], position as u64)?;
+    file.write_all_at(&mut [IoSlice::new(&[content[position] ^ 1 << rng.below(8)])], position as u64)?;
     file.sync_all()
 }
 

@@ -15,12 +15,12 @@ const SPREAD: Duration = Duration::from_millis(300);
 
 /// Stops the cluster for the time `lasts`. If `is_wiped`, it returns as a new cluster without topics.
 pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Duration) {
-    let mut chance = sim.chance("outage", 0).fork();
-    let spread = chance.pick(&[Duration::ZERO, SPREAD]);
+    let mut rng = sim.rng("outage", 0).fork();
+    let spread = rng.pick(&[Duration::ZERO, SPREAD]);
     let mut stopping = JoinSet::new();
     for host in &sim.hosts {
         host.keep_down(true);
-        let (sim, host, delay) = (Arc::clone(sim), Arc::clone(host), chance.time(Duration::ZERO, spread));
+        let (sim, host, delay) = (Arc::clone(sim), Arc::clone(host), rng.time(Duration::ZERO, spread));
         stopping.spawn(async move {
             sleep(delay).await;
             stop(&sim, &host, how).await;
@@ -37,10 +37,10 @@ pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Dura
     sleep(lasts).await;
     let mut hosts: Vec<_> = sim.hosts.iter().collect();
     while !hosts.is_empty() {
-        let host = hosts.remove(chance.index(hosts.len()));
+        let host = hosts.remove(rng.index(hosts.len()));
         host.keep_down(false);
         host.start(sim).await;
-        sleep(chance.time(Duration::ZERO, spread)).await;
+        sleep(rng.time(Duration::ZERO, spread)).await;
     }
 }
 

@@ -6,10 +6,10 @@ use milena_protocol::ApiKey;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::chance::Chance;
 use crate::faults::Fault;
 use crate::history::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use crate::plan::{TOPIC, Workload, ms, secs};
+use crate::rng::SimRng;
 use crate::sim::{Sim, Trigger};
 
 const REQUESTS: [ApiKey; 7] = [
@@ -30,8 +30,8 @@ const SHARE_REQUESTS: [ApiKey; 4] =
     [ApiKey::ShareGroupHeartbeat, ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::ShareAcknowledge];
 
 /// Runs until `until`.
-pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
-    let mut under_way = JoinSet::new();
+pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
+    let mut active_faults = JoinSet::new();
     let mut former = None;
     let (requests, topic) = match sim.plan.workload {
         Workload::Consumers => (&STANDALONE_REQUESTS[..], TOPIC),
@@ -39,7 +39,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
         Workload::Group | Workload::Transactions => (&REQUESTS[..], OFFSETS_TOPIC),
     };
     while Instant::now() < until {
-        let api = chance.pick(requests);
+        let api = rng.pick(requests);
         let moment = async {
             match former.take() {
                 Some(former) => ("loading", next_coordinator(sim, topic, former).await),
@@ -50,31 +50,31 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
             continue;
         };
         // Before the request arrives, before its records are replicated, or just after the response.
-        sleep(chance.time(ms(0), (sim.plan.latency.1 + sim.plan.disk) * 3)).await;
+        sleep(rng.time(ms(0), (sim.plan.latency.1 + sim.plan.disk) * 3)).await;
         let broker = if sim.plan.workload == Workload::ShareGroup {
-            share_victim(sim, broker, &mut chance)
+            share_victim(sim, broker, &mut rng)
         } else {
             broker
         };
-        let fault = random_failure(broker, &mut chance);
-        let lasts = chance
+        let fault = random_failure(broker, &mut rng);
+        let lasts = rng
             .time(ms(10), sim.plan.session_timeout * 2)
             .min(until.saturating_duration_since(Instant::now()));
         if sim.plan.workload == Workload::Group {
             sim.visit(&format!("group: the coordinator failed at {state}"));
         }
-        under_way.spawn(fault.inject(Arc::clone(sim), lasts));
-        former = chance.one_in(4).then_some(broker);
+        active_faults.spawn(fault.inject(Arc::clone(sim), lasts));
+        former = rng.one_in(4).then_some(broker);
         if former.is_none() {
-            sleep(lasts + chance.time(ms(0), secs(2))).await;
+            sleep(lasts + rng.time(ms(0), secs(2))).await;
         }
     }
-    while under_way.join_next().await.is_some() {}
+    while active_faults.join_next().await.is_some() {}
 }
 
 /// Returns the broker that has the request, or the share coordinator. Notes its roles.
-fn share_victim(sim: &Sim, asked: i32, chance: &mut Chance) -> i32 {
-    let broker = first_leader(sim, SHARE_STATE_TOPIC).filter(|_| chance.one_in(3)).unwrap_or(asked);
+fn share_victim(sim: &Sim, asked: i32, rng: &mut SimRng) -> i32 {
+    let broker = first_leader(sim, SHARE_STATE_TOPIC).filter(|_| rng.one_in(3)).unwrap_or(asked);
     for (topic, event) in [
         (TOPIC, "a leader failed"),
         (OFFSETS_TOPIC, "the group coordinator failed"),
@@ -92,9 +92,9 @@ fn first_leader(sim: &Sim, topic: &str) -> Option<i32> {
 }
 
 /// Returns one of the ways in which a broker stops working for its clients.
-pub(crate) fn random_failure(broker: i32, chance: &mut Chance) -> Fault {
-    match chance.below(9) {
-        0..=2 => Fault::Kill { broker, is_abrupt: chance.percent(50) },
+pub(crate) fn random_failure(broker: i32, rng: &mut SimRng) -> Fault {
+    match rng.below(9) {
+        0..=2 => Fault::Kill { broker, is_abrupt: rng.percent(50) },
         3 => Fault::Unplug { broker },
         4 => Fault::Leave { broker },
         5 => Fault::Pause { broker },

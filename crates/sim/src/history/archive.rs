@@ -102,7 +102,7 @@ pub struct Removal {
 
 /// A high watermark that has passed records with too few copies.
 #[derive(Debug, Clone, Copy)]
-pub struct ThinCommit {
+pub struct UnderReplicatedCommit {
     /// The time since the start of the run.
     pub at: Duration,
     /// The high watermark.
@@ -135,7 +135,7 @@ pub struct ArchivedLog {
     /// The highest offset in a DeleteRecords request.
     pub deletable_below: i64,
     /// The high watermarks that came too early.
-    pub thin_commits: Vec<ThinCommit>,
+    pub thin_commits: Vec<UnderReplicatedCommit>,
     /// What compaction may remove. `None` if the topic is not compacted.
     pub compactable: Option<Compactable>,
     /// Whether a follower may have fetched later than delete.retention.ms. As in Kafka, it may then lack tombstones and markers.

@@ -23,7 +23,7 @@ pub struct ConsumerId(pub usize);
 impl ConsumerId {
     const PREFIX: &str = "reader-";
 
-    /// The client.id, by which the witness knows the consumer's requests.
+    /// The client.id, by which the wire observer knows the consumer's requests.
     pub(crate) fn client_id(self) -> String {
         format!("{}{}", Self::PREFIX, self.0)
     }
@@ -89,7 +89,7 @@ pub enum CommitResponse {
     UnknownTopic,
 }
 
-/// Something that a program has done, or that the witness has seen on its connections.
+/// Something that a program has done, or that the wire observer has seen on its connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// The program has got the partition: from its own `assign`, or from its group.

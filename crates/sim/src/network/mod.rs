@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use self::state::State;
 pub use self::stream::SimStream;
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 /// The brokers' port for clients.
 pub const CLIENT_PORT: u16 = 9092;
@@ -67,8 +67,8 @@ struct Shared {
 impl Network {
     /// Creates a network whose packets take from `fastest` to `slowest`.
     #[must_use]
-    pub fn new(chance: Chance, fastest: Duration, slowest: Duration) -> Self {
-        let state = Mutex::new(State::new(chance, fastest, slowest));
+    pub fn new(rng: SimRng, fastest: Duration, slowest: Duration) -> Self {
+        let state = Mutex::new(State::new(rng, fastest, slowest));
         Self(Arc::new(Shared { state, changed: Notify::new() }))
     }
 

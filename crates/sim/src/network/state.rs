@@ -10,14 +10,14 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use super::{Accepted, MachineId};
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 /// The maximum time between two attempts to send lost packets again.
 const RETRANSMISSION_MAX: Duration = Duration::from_millis(400);
 
 #[derive(Debug)]
 pub(super) struct State {
-    chance: Chance,
+    rng: SimRng,
     fastest: Duration,
     slowest: Duration,
     /// How often each link is currently blocked.
@@ -91,9 +91,9 @@ pub(super) enum ReadOutcome {
 }
 
 impl State {
-    pub(super) fn new(chance: Chance, fastest: Duration, slowest: Duration) -> Self {
+    pub(super) fn new(rng: SimRng, fastest: Duration, slowest: Duration) -> Self {
         Self {
-            chance,
+            rng,
             fastest,
             slowest,
             blocked: BTreeMap::new(),
@@ -112,15 +112,15 @@ impl State {
     }
 
     fn latency(&mut self, from: MachineId, to: MachineId) -> Duration {
-        let base = self.chance.time(self.fastest, self.slowest);
-        let spike = if self.chance.one_in(100) { 10 } else { 1 };
+        let base = self.rng.time(self.fastest, self.slowest);
+        let spike = if self.rng.one_in(100) { 10 } else { 1 };
         let factor = |machine| self.slow.get(machine).copied().unwrap_or(1);
         let distance = |machine| self.distances.get(machine).copied().unwrap_or_default();
         base * spike * factor(&from).max(factor(&to)) + distance(&from) + distance(&to)
     }
 
     pub(super) fn retransmission(&mut self) -> Duration {
-        self.chance.time(Duration::ZERO, RETRANSMISSION_MAX)
+        self.rng.time(Duration::ZERO, RETRANSMISSION_MAX)
     }
 
     pub(super) fn round_trip(&mut self, from: MachineId, to: MachineId) -> Option<Duration> {
@@ -194,7 +194,7 @@ impl State {
         };
         let (from, to) = (connection.ends[1 - side], connection.ends[side]);
         let is_open = self.is_open(from, to);
-        let fragments = self.chance.one_in(20);
+        let fragments = self.rng.one_in(20);
         let Some(connection) = self.connections.get_mut(&id) else { return Ok(ReadOutcome::End) };
         if connection.closed[side] {
             return Err(io::ErrorKind::NotConnected.into());

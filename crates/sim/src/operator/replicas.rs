@@ -6,10 +6,10 @@ use milena_protocol::messages::ElectLeadersRequest;
 use tokio::time::{Instant, sleep};
 
 use super::{ask, controller, live_brokers, send};
-use crate::chance::Chance;
 use crate::faults::{Stop, stop};
 use crate::note;
 use crate::plan::ms;
+use crate::rng::SimRng;
 use crate::sim::Sim;
 
 /// A topic, a partition, and the replicas that it must get.
@@ -51,14 +51,14 @@ pub(crate) async fn demote(sim: &Sim, broker: i32) {
 }
 
 /// Gives some partitions another preferred leader, or moves one of their replicas to another broker.
-pub(crate) async fn shuffle(sim: &Sim, chance: &mut Chance) {
+pub(crate) async fn shuffle(sim: &Sim, rng: &mut SimRng) {
     let alive = live_brokers(sim);
     let change = |replicas: &[i32]| {
         let mut replicas = replicas.to_vec();
-        let other = alive.get(chance.index(alive.len())).filter(|id| !replicas.contains(id));
-        let index = chance.index(replicas.len());
+        let other = alive.get(rng.index(alive.len())).filter(|id| !replicas.contains(id));
+        let index = rng.index(replicas.len());
         match other {
-            _ if chance.percent(50) => {}
+            _ if rng.percent(50) => {}
             Some(other) => replicas[index] = *other,
             None => replicas.rotate_left(index),
         }
@@ -92,13 +92,13 @@ pub(crate) async fn replace_all(sim: &Arc<Sim>, until: Instant) -> bool {
         for host in &sim.hosts {
             // A new topic may have got a replica on an old broker while that was leaving.
             if !host.is_in_use() && (!is_old(&host.id) || is_needed(host.id)) {
-                host.put_to_use(true);
+                host.set_in_use(true);
                 host.start(sim).await;
             }
         }
         reassign(sim, moves(sim, target)).await;
         for host in old_hosts().filter(|host| host.is_in_use() && !is_needed(host.id)) {
-            host.put_to_use(false);
+            host.set_in_use(false);
             stop(sim, host, Stop::Clean).await;
         }
         let is_registered = |id| sim.registry.watch().borrow().brokers.contains_key(&id);

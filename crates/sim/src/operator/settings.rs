@@ -6,10 +6,10 @@ use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsR
 use milena_protocol::messages::{AlterClientQuotasRequest, IncrementalAlterConfigsRequest};
 
 use super::{controller, send};
+use crate::choices::{DrawnSettings, Setting};
 use crate::note;
 use crate::plan::TOPIC;
 use crate::sim::Sim;
-use crate::swarm::{Drawn, Setting};
 
 /// The type and the name of a resource with settings.
 type Resource = (i8, &'static str);
@@ -30,7 +30,7 @@ pub(crate) const QUOTAS: &[Setting] = &[
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
 /// Sets `values`, and returns the other `names` to their defaults. Returns whether that has succeeded.
-async fn alter(sim: &Sim, resource: Resource, names: Vec<&str>, values: &Drawn) -> bool {
+async fn alter(sim: &Sim, resource: Resource, names: Vec<&str>, values: &DrawnSettings) -> bool {
     let change = |name: &str| AlterableConfig {
         name: name.to_owned(),
         config_operation: if values.get(name).is_some() { SET } else { DELETE },
@@ -50,7 +50,7 @@ async fn alter(sim: &Sim, resource: Resource, names: Vec<&str>, values: &Drawn) 
 
 /// Replaces the settings of the topic, or the defaults of all topics, by those that are drawn for `owner`.
 pub(crate) async fn change_log_settings(sim: &Sim, owner: &str, is_default: bool) {
-    let mut drawn = sim.plan.cluster.draw_log_settings(&sim.plan.swarm, owner);
+    let mut drawn = sim.plan.cluster.draw_log_settings(&sim.plan.choices, owner);
     let (names, broker_names) = setting_names().1.into_iter().unzip();
     if is_default {
         let (defaults, own) = sim.plan.cluster.split_defaults(&drawn);
@@ -63,20 +63,20 @@ pub(crate) async fn change_log_settings(sim: &Sim, owner: &str, is_default: bool
 }
 
 /// Replaces the brokers' values of the settings in `table`. Returns whether that has succeeded.
-pub(crate) async fn set_on_brokers(sim: &Sim, table: &[Setting], values: &Drawn) -> bool {
+pub(crate) async fn set_on_brokers(sim: &Sim, table: &[Setting], values: &DrawnSettings) -> bool {
     alter(sim, OF_ALL_BROKERS, table.iter().map(Setting::name).collect(), values).await
 }
 
 /// Applies the brokers' replication throttles to all replicas of the topic.
 pub(crate) async fn throttle_replicas(sim: &Sim) {
     let names = ["follower.replication.throttled.replicas", "leader.replication.throttled.replicas"];
-    let mut all = Drawn::default();
+    let mut all = DrawnSettings::default();
     names.into_iter().for_each(|name| all.set(name, "*"));
     alter(sim, OF_TOPIC, names.to_vec(), &all).await;
 }
 
 /// Replaces the [`QUOTAS`] of all clients. Returns whether that has succeeded.
-pub(crate) async fn set_quotas(sim: &Sim, values: &Drawn) -> bool {
+pub(crate) async fn set_quotas(sim: &Sim, values: &DrawnSettings) -> bool {
     let entry = |entity_type: &str, is_for_address: bool| {
         let keys = QUOTAS.iter().map(Setting::name).filter(|key| (*key == CONNECTION_RATE) == is_for_address);
         let operation = |key: &str| OpData {

@@ -11,20 +11,26 @@ use milena_protocol::messages::{CreatePartitionsRequest, DeleteRecordsRequest};
 use tokio::time::{Instant, sleep};
 
 use super::{CALL_INTERVAL, CALL_TIMEOUT, ask, controller, live_brokers, send};
-use crate::chance::Chance;
+use crate::choices::DrawnSettings;
 use crate::note;
 use crate::plan::{TOPIC, ms};
+use crate::rng::SimRng;
 use crate::sim::Sim;
-use crate::swarm::Drawn;
 
 /// Creates a topic with a new id, unless it exists. Gives up at `until`. Returns whether it exists.
 ///
 /// If brokers are down, the topic may get fewer replicas than the plan has.
-pub(crate) async fn create(sim: &Sim, name: &str, partitions: i32, settings: &Drawn, until: Instant) -> bool {
+pub(crate) async fn create(
+    sim: &Sim,
+    name: &str,
+    partitions: i32,
+    settings: &DrawnSettings,
+    until: Instant,
+) -> bool {
     let exists = || sim.registry.cluster_state().topics.contains_key(name);
     while !exists() && Instant::now() < until {
         let alive = i16::try_from(live_brokers(sim).len()).unwrap_or(i16::MAX);
-        let id = Uuid((u128::from(sim.chance("topic-id", 0).number()) | 1 << 100).to_be_bytes());
+        let id = Uuid((u128::from(sim.rng("topic-id", 0).number()) | 1 << 100).to_be_bytes());
         let topic = CreateTopic {
             name: name.to_owned(),
             id,
@@ -43,7 +49,7 @@ pub(crate) async fn create(sim: &Sim, name: &str, partitions: i32, settings: &Dr
 }
 
 /// Deletes the topic and creates it again. Gives up at `until`.
-pub(crate) async fn recreate(sim: &Sim, chance: &mut Chance, until: Instant) {
+pub(crate) async fn recreate(sim: &Sim, rng: &mut SimRng, until: Instant) {
     let current = || sim.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id);
     if let Some(id) = current() {
         while current() == Some(id) && Instant::now() < until {
@@ -59,10 +65,10 @@ pub(crate) async fn recreate(sim: &Sim, chance: &mut Chance, until: Instant) {
         sim.visit("cluster: the topic was deleted");
     }
     // With a long pause clients notice that the topic is missing, with a short one they hardly can.
-    let longest = chance.pick(&[0, 50, 2_000]);
-    sleep(chance.time(ms(0), ms(longest))).await;
-    let other_count = chance.range(1, sim.plan.partitions_max.unsigned_abs().into());
-    let partitions = chance.pick(&[sim.plan.partitions, i32::try_from(other_count).unwrap_or(1)]);
+    let longest = rng.pick(&[0, 50, 2_000]);
+    sleep(rng.time(ms(0), ms(longest))).await;
+    let other_count = rng.range(1, sim.plan.partitions_max.unsigned_abs().into());
+    let partitions = rng.pick(&[sim.plan.partitions, i32::try_from(other_count).unwrap_or(1)]);
     create(sim, TOPIC, partitions, &sim.plan.cluster.topic_settings, until).await;
 }
 
@@ -87,13 +93,13 @@ pub(crate) async fn add_partition(sim: &Sim) {
 }
 
 /// Deletes the records of a partition up to a random offset, or all of them.
-pub(crate) async fn delete_records(sim: &Sim, chance: &mut Chance) {
+pub(crate) async fn delete_records(sim: &Sim, rng: &mut SimRng) {
     let state = sim.registry.cluster_state();
     let Some(topic) = state.topics.get(TOPIC) else { return };
-    let index = chance.index(topic.partitions.len());
+    let index = rng.index(topic.partitions.len());
     let partition_index = i32::try_from(index).unwrap_or(0);
     let end = sim.history().archive.end_offset(topic.id, partition_index);
-    let offset = end - chance.pick(&[0_i64, 1, 5, 50]).min(end);
+    let offset = end - rng.pick(&[0_i64, 1, 5, 50]).min(end);
     let partitions = vec![DeleteRecordsPartition { partition_index, offset }];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.to_owned(), partitions }];
     let request = DeleteRecordsRequest { topics, timeout_ms: 1_000 };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::choices::{DrawnSettings, SeedChoices, Setting};
 use crate::plan::ms;
-use crate::swarm::{Drawn, Setting, Swarm};
 
 /// The values with which a client can work in each world.
 pub(crate) const CLIENT: &[Setting] = &[
@@ -68,25 +68,25 @@ const RESPONSE_MIN: i64 = 4 << 20;
 const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
 
 /// Draws the settings of the client `name` from [`CLIENT`] and `tables`, and in a few seeds from [`EXTREME`].
-pub(crate) fn draw(swarm: &Swarm, name: &str, tables: &[&[Setting]]) -> Drawn {
-    let mut drawn = draw_common(swarm, name);
+pub(crate) fn draw(choices: &SeedChoices, name: &str, tables: &[&[Setting]]) -> DrawnSettings {
+    let mut drawn = draw_common(choices, name);
     for table in tables {
-        drawn.extend(swarm.settings(name, table));
+        drawn.extend(choices.settings(name, table));
     }
     let extreme = format!("{name}/extreme");
-    if swarm.has(&extreme, 4) {
-        drawn.extend(swarm.settings(&extreme, EXTREME));
+    if choices.has(&extreme, 4) {
+        drawn.extend(choices.settings(&extreme, EXTREME));
     }
     drawn.set("client.id", name);
     drawn
 }
 
 /// Draws the settings of [`CLIENT`].
-pub(crate) fn draw_common(swarm: &Swarm, name: &str) -> Drawn {
-    let mut drawn = swarm.settings(name, CLIENT);
+pub(crate) fn draw_common(choices: &SeedChoices, name: &str) -> DrawnSettings {
+    let mut drawn = choices.settings(name, CLIENT);
     // Without a new bootstrap, a client that has missed the replacement knows no broker that exists.
     if drawn.get("metadata.recovery.strategy") == Some("none")
-        && swarm.choices().contains_key("fault/all-replaced")
+        && choices.enabled().contains_key("fault/all-replaced")
     {
         drawn.remove("metadata.recovery.strategy");
     }
@@ -94,7 +94,7 @@ pub(crate) fn draw_common(swarm: &Swarm, name: &str) -> Drawn {
 }
 
 /// Whether a value may keep the client from all progress, or from a recovery in a useful time.
-pub(crate) fn is_extreme(drawn: &Drawn) -> bool {
+pub(crate) fn is_extreme(drawn: &DrawnSettings) -> bool {
     let is_outside = |name, low, high| drawn.number(name).is_some_and(|value| value < low || value > high);
     let is_below = |name, low| drawn.number(name).is_some_and(|value| (0..low).contains(&value));
     TIMEOUTS.iter().any(|(name, _)| is_outside(*name, REQUEST_TIMEOUT_MIN, TIMEOUT_MAX))
@@ -121,18 +121,18 @@ const BACKOFFS: [(&str, i64); 4] = [
 
 /// How long the client may need to notice that the cluster works again: a request and a connection attempt time out, and a few
 /// backoffs pass.
-pub(crate) fn recovery_time(drawn: &Drawn) -> Duration {
+pub(crate) fn recovery_time(drawn: &DrawnSettings) -> Duration {
     let [request, setup, setup_max] = TIMEOUTS.map(|setting| time(drawn, setting));
     request + setup.max(setup_max) + backoff_time(drawn)
 }
 
 /// The time of a few backoffs.
-pub(crate) fn backoff_time(drawn: &Drawn) -> Duration {
+pub(crate) fn backoff_time(drawn: &DrawnSettings) -> Duration {
     let [retry, retry_max, reconnect, reconnect_max] = BACKOFFS.map(|setting| time(drawn, setting));
     (retry.max(retry_max) + reconnect.max(reconnect_max)) * 3
 }
 
-fn time(drawn: &Drawn, (name, default): (&str, i64)) -> Duration {
+fn time(drawn: &DrawnSettings, (name, default): (&str, i64)) -> Duration {
     ms(drawn.number(name).unwrap_or(default).clamp(0, TIMEOUT_MAX).unsigned_abs())
 }
 
@@ -142,7 +142,7 @@ mod tests {
     use milena_settings::Settings as _;
 
     use super::CLIENT;
-    use crate::swarm::assert_complete;
+    use crate::choices::assert_complete;
 
     #[test]
     fn each_common_setting_is_drawn() {

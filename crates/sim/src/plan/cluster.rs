@@ -5,7 +5,7 @@
 use milena_broker::BrokerConfig;
 use milena_broker::simulation::setting_names;
 
-use crate::swarm::{Drawn, Setting, Swarm};
+use crate::choices::{DrawnSettings, SeedChoices, Setting};
 
 const INT_MAX: &str = "2147483647";
 const LONG_MAX: &str = "9223372036854775807";
@@ -175,9 +175,9 @@ pub struct ClusterPlan {
     /// The number of replicas of the topic.
     pub replication_factor: i16,
     /// The settings of all brokers, with the defaults of all topics.
-    pub broker_settings: Drawn,
+    pub broker_settings: DrawnSettings,
     /// The topic's own settings.
-    pub topic_settings: Drawn,
+    pub topic_settings: DrawnSettings,
     /// Whether machines lose power although they do not sync each batch.
     pub loses_unsynced_data: bool,
     /// Whether retention and compaction also run in the middle of reads.
@@ -189,28 +189,30 @@ pub struct ClusterPlan {
 }
 
 impl ClusterPlan {
-    pub(super) fn draw(swarm: &Swarm, broker_count: i16) -> Self {
-        let features: Vec<_> = FEATURES.iter().filter(|one| swarm.has(one.name, one.percent)).collect();
+    pub(super) fn draw(choices: &SeedChoices, broker_count: i16) -> Self {
+        let features: Vec<_> = FEATURES.iter().filter(|one| choices.has(one.name, one.percent)).collect();
         let mut plan = Self {
-            replication_factor: swarm.pick("replication-factor", &[3, 3, 3, 3, 1, 2, 2, 5]).min(broker_count),
-            broker_settings: swarm.settings("broker", BROKER),
-            topic_settings: Drawn::default(),
-            loses_unsynced_data: swarm.has("power-cuts-without-fsync", 30),
-            is_preempted: swarm.has("preemption", 50),
-            fetch_memory: swarm
+            replication_factor: choices
+                .pick("replication-factor", &[3, 3, 3, 3, 1, 2, 2, 5])
+                .min(broker_count),
+            broker_settings: choices.settings("broker", BROKER),
+            topic_settings: DrawnSettings::default(),
+            loses_unsynced_data: choices.has("power-cuts-without-fsync", 30),
+            is_preempted: choices.has("preemption", 50),
+            fetch_memory: choices
                 .has("little-fetch-memory", 5)
-                .then(|| swarm.chance("fetch-memory").pick(&[1, 20_000])),
+                .then(|| choices.rng("fetch-memory").pick(&[1, 20_000])),
             features: features.iter().map(|feature| feature.name).collect(),
             broker_count,
         };
         for feature in features {
-            plan.broker_settings.extend(swarm.settings(feature.name, feature.of_brokers));
+            plan.broker_settings.extend(choices.settings(feature.name, feature.of_brokers));
         }
         if plan.broker_settings.number("default.replication.factor") > Some(broker_count.into()) {
             plan.broker_settings.set("default.replication.factor", broker_count);
         }
-        plan.topic_settings = plan.draw_log_settings(swarm, "topic");
-        if swarm.has("log-settings-on-brokers", 30) {
+        plan.topic_settings = plan.draw_log_settings(choices, "topic");
+        if choices.has("log-settings-on-brokers", 30) {
             let (defaults, own) = plan.split_defaults(&plan.topic_settings);
             plan.broker_settings.extend(defaults);
             plan.topic_settings = own;
@@ -225,11 +227,11 @@ impl ClusterPlan {
     }
 
     /// Draws settings of a topic, within the features of this run.
-    pub(crate) fn draw_log_settings(&self, swarm: &Swarm, owner: &str) -> Drawn {
-        let mut drawn = swarm.settings(&format!("{owner}-extreme"), EXTREME);
-        drawn.extend(swarm.settings(owner, LOG));
+    pub(crate) fn draw_log_settings(&self, choices: &SeedChoices, owner: &str) -> DrawnSettings {
+        let mut drawn = choices.settings(&format!("{owner}-extreme"), EXTREME);
+        drawn.extend(choices.settings(owner, LOG));
         for feature in FEATURES.iter().filter(|feature| self.features.contains(&feature.name)) {
-            drawn.extend(swarm.settings(&format!("{owner}-{}", feature.name), feature.of_logs));
+            drawn.extend(choices.settings(&format!("{owner}-{}", feature.name), feature.of_logs));
         }
         if drawn.number("min.compaction.lag.ms") > drawn.number("max.compaction.lag.ms") {
             drawn.remove("max.compaction.lag.ms");
@@ -238,8 +240,8 @@ impl ClusterPlan {
     }
 
     /// Turns the settings of a topic into defaults of the brokers. Also returns those with which other topics could not work.
-    pub(crate) fn split_defaults(&self, settings: &Drawn) -> (Drawn, Drawn) {
-        let (mut defaults, mut own) = (Drawn::default(), Drawn::default());
+    pub(crate) fn split_defaults(&self, settings: &DrawnSettings) -> (DrawnSettings, DrawnSettings) {
+        let (mut defaults, mut own) = (DrawnSettings::default(), DrawnSettings::default());
         for (name, broker_name) in setting_names().1 {
             let Some(value) = settings.get(name) else { continue };
             let is_only_for_topic = match name {
@@ -269,8 +271,8 @@ impl ClusterPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::choices::assert_complete;
     use crate::plan::{coordinator, share_groups, transactions};
-    use crate::swarm::assert_complete;
 
     #[test]
     fn each_setting_of_a_topic_is_drawn() {

@@ -1,6 +1,6 @@
 //! The settings of consumers and of members of a group, and the values that are drawn for them.
 
-use crate::swarm::{Drawn, Setting};
+use crate::choices::{DrawnSettings, Setting};
 
 const INT_MAX: i64 = i32::MAX as i64;
 const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
@@ -68,7 +68,7 @@ pub(crate) const GROUP_EXTREME: &[Setting] = &[
 /// Shortens fetch.max.wait.ms if a response is too small to reach fetch.min.bytes.
 ///
 /// Each such fetch waits for its full time, and returns one batch. At 5 s for each batch, no run would reach its end.
-pub(crate) fn limit_fetch_wait(settings: &mut Drawn) {
+pub(crate) fn limit_fetch_wait(settings: &mut DrawnSettings) {
     let is_small = |name| settings.number(name).is_some_and(|bytes| bytes < 1_000);
     if settings.get("fetch.min.bytes").is_some()
         && (is_small("fetch.max.bytes") || is_small("max.partition.fetch.bytes"))
@@ -83,8 +83,8 @@ mod tests {
     use milena_settings::Settings as _;
 
     use super::{CONSUMER, GROUP};
+    use crate::choices::assert_complete;
     use crate::plan::clients::CLIENT;
-    use crate::swarm::assert_complete;
 
     #[test]
     fn each_setting_of_a_consumer_is_drawn() {

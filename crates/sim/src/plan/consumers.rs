@@ -6,7 +6,7 @@ use super::clients::{self, EXTREME};
 use super::consumer_settings::{CONSUMER, CONSUMER_EXTREME, GROUP_EXTREME, limit_fetch_wait};
 use super::coordinator::{CoordinatorPlan, remove_other_protocol};
 use super::processors::ProcessorPlan;
-use crate::swarm::{Drawn, Swarm};
+use crate::choices::{DrawnSettings, SeedChoices};
 
 /// A second topic, for unequal subscriptions and for much data.
 pub const SIDE_TOPIC: &str = "events";
@@ -55,7 +55,7 @@ pub enum Selection {
 
 /// Something that users' programs do, or that happens to them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Habit {
+pub enum UsagePattern {
     /// Handlers and callbacks take some time.
     WorksSlowly,
     /// Polls and commits have short timeouts, which drop their futures.
@@ -90,26 +90,26 @@ pub enum Habit {
     IsCutOff,
 }
 
-/// The habits with their names and their shares of the seeds.
-const HABITS: [(Habit, &str, u64); 13] = [
-    (Habit::WorksSlowly, "slow-handlers", 50),
-    (Habit::DropsFutures, "dropped-futures", 35),
-    (Habit::KeepsRecords, "kept-records", 35),
-    (Habit::ClosesLast, "last-close", 15),
-    (Habit::Stalls, "stalled-handlers", 40),
-    (Habit::Fails, "failing-handlers", 40),
-    (Habit::Stops, "stops", 35),
-    (Habit::IsCancelled, "cancelled-loops", 35),
-    (Habit::Seeks, "seeks", 25),
-    (Habit::Pauses, "pauses", 25),
-    (Habit::CallsInBursts, "bursts", 25),
-    (Habit::Resubscribes, "resubscriptions", 30),
-    (Habit::LooksUp, "look-ups", 10),
+/// The usage patterns with their names and their shares of the seeds.
+const USAGE_PATTERNS: [(UsagePattern, &str, u64); 13] = [
+    (UsagePattern::WorksSlowly, "slow-handlers", 50),
+    (UsagePattern::DropsFutures, "dropped-futures", 35),
+    (UsagePattern::KeepsRecords, "kept-records", 35),
+    (UsagePattern::ClosesLast, "last-close", 15),
+    (UsagePattern::Stalls, "stalled-handlers", 40),
+    (UsagePattern::Fails, "failing-handlers", 40),
+    (UsagePattern::Stops, "stops", 35),
+    (UsagePattern::IsCancelled, "cancelled-loops", 35),
+    (UsagePattern::Seeks, "seeks", 25),
+    (UsagePattern::Pauses, "pauses", 25),
+    (UsagePattern::CallsInBursts, "bursts", 25),
+    (UsagePattern::Resubscribes, "resubscriptions", 30),
+    (UsagePattern::LooksUp, "look-ups", 10),
 ];
-const FAULTS: [(Habit, &str, u64); 3] = [
-    (Habit::Freezes, "frozen-consumers", 30),
-    (Habit::Crashes, "crashed-consumers", 30),
-    (Habit::IsCutOff, "cut-off-consumers", 35),
+const FAULTS: [(UsagePattern, &str, u64); 3] = [
+    (UsagePattern::Freezes, "frozen-consumers", 30),
+    (UsagePattern::Crashes, "crashed-consumers", 30),
+    (UsagePattern::IsCutOff, "cut-off-consumers", 35),
 ];
 
 /// A machine on which one consumer after the other runs.
@@ -118,9 +118,9 @@ pub struct ConsumerPlan {
     /// The name of its choices.
     pub name: String,
     /// The settings. Those of a member have a group.id.
-    pub settings: Drawn,
+    pub settings: DrawnSettings,
     /// Settings with the ends of their ranges. Some consumers have them, and run only for a short time.
-    pub extreme: Option<Drawn>,
+    pub extreme: Option<DrawnSettings>,
     /// How the program gets its records.
     pub style: ReadStyle,
     /// The processor that reads and commits for a member, instead of `style` and `commits`.
@@ -154,7 +154,7 @@ pub struct ConsumersPlan {
     /// The rules of their group, if they have one.
     pub coordinator: Option<CoordinatorPlan>,
     /// What they do besides reading.
-    pub habits: Vec<Habit>,
+    pub usage: Vec<UsagePattern>,
     /// The second topic, if the run has one.
     pub side_topic: Option<SideTopic>,
     /// Whether they start late with the default sizes, so that their fetches grow and shrink with their links.
@@ -171,34 +171,34 @@ const CROWD: [usize; 6] = [1, 1, 2, 2, 2, 0];
 
 impl ConsumersPlan {
     /// Draws standalone consumers or a group. `may_grow` is whether the topic can get more partitions.
-    pub(crate) fn draw(swarm: &Swarm, is_group: bool, has_faults: bool, may_grow: bool) -> Self {
-        let habits = HABITS.iter().chain(FAULTS.iter().filter(|_| has_faults));
-        let has_habits = swarm.has("habits", if is_group { 95 } else { 60 });
-        let habits = habits.filter(|(_, name, percent)| has_habits && swarm.has(name, *percent));
-        let has_backlog = swarm.has("backlog", 4);
-        let is_crowded = is_group && swarm.has_crowded_group();
+    pub(crate) fn draw(choices: &SeedChoices, is_group: bool, has_faults: bool, may_grow: bool) -> Self {
+        let usage = USAGE_PATTERNS.iter().chain(FAULTS.iter().filter(|_| has_faults));
+        let has_usage_patterns = choices.has("habits", if is_group { 95 } else { 60 });
+        let usage = usage.filter(|(_, name, percent)| has_usage_patterns && choices.has(name, *percent));
+        let has_backlog = choices.has("backlog", 4);
+        let is_crowded = is_group && choices.has_crowded_group();
         let side_counts: &[i32] = if is_crowded { &[19, 21] } else { &[2, 2, 3, 3, 4, 7, 21] };
         let has_side_topic =
-            has_backlog || is_crowded || swarm.has("side-topic", if is_group { 25 } else { 8 });
+            has_backlog || is_crowded || choices.has("side-topic", if is_group { 25 } else { 8 });
         let side_topic = has_side_topic.then(|| SideTopic {
-            partitions: swarm.pick("side-topic-partitions", side_counts),
-            is_busy: has_backlog || swarm.has("busy-partition", 25),
+            partitions: choices.pick("side-topic-partitions", side_counts),
+            is_busy: has_backlog || choices.has("busy-partition", 25),
         });
         let mut plan = Self {
-            coordinator: is_group.then(|| CoordinatorPlan::draw(swarm, is_crowded)),
-            habits: habits.map(|(habit, ..)| *habit).collect(),
+            coordinator: is_group.then(|| CoordinatorPlan::draw(choices, is_crowded)),
+            usage: usage.map(|(usage_pattern, ..)| *usage_pattern).collect(),
             side_topic,
             has_backlog,
             ..Self::default()
         };
-        let counts: &[u32] = match (is_crowded, swarm.is_large_world()) {
+        let counts: &[u32] = match (is_crowded, choices.is_large_world()) {
             (true, _) => &[CROWD.len() as u32],
             (false, true) => &[1, 2, 3, 3, 4, 4, 5],
             (false, false) => &[1, 2, 2, 2, 3, 3],
         };
-        let count = if is_group { swarm.pick("members", counts) } else { 1 };
+        let count = if is_group { choices.pick("members", counts) } else { 1 };
         for index in 0..count {
-            let mut machine = plan.draw_machine(swarm, index);
+            let mut machine = plan.draw_machine(choices, index);
             if is_crowded {
                 machine.topics = SUBSCRIPTIONS[CROWD[index as usize]];
             }
@@ -213,14 +213,14 @@ impl ConsumersPlan {
                 settings.set("metadata.max.age.ms", age);
                 recovery_time += Duration::from_millis(age.unsigned_abs());
             }
-            if has_faults && swarm.has("wire/stale-metadata", 8) {
+            if has_faults && choices.has("wire/stale-metadata", 8) {
                 // A consumer that works asks for no metadata, and would never get one of the old responses.
                 settings.set(
                     "metadata.max.age.ms",
                     settings.number("metadata.max.age.ms").unwrap_or(100).min(100),
                 );
             }
-            if !is_group && plan.habits.contains(&Habit::LooksUp) {
+            if !is_group && plan.usage.contains(&UsagePattern::LooksUp) {
                 // A lookup of a deleted partition keeps the program from polling until it times out.
                 recovery_time += Duration::from_millis(
                     settings
@@ -237,14 +237,14 @@ impl ConsumersPlan {
         plan
     }
 
-    fn draw_machine(&self, swarm: &Swarm, index: u32) -> ConsumerPlan {
+    fn draw_machine(&self, choices: &SeedChoices, index: u32) -> ConsumerPlan {
         use CommitStyle::{Async, Automatic, Record, Sync, WhenRevoked};
         use ReadStyle::{Poll, Readers, Stream};
         let name = format!("{}-{index}", if self.coordinator.is_some() { "member" } else { "consumer" });
         let choice = |what: &str| format!("{name}-{what}");
         let mut machine = ConsumerPlan {
             name: name.clone(),
-            settings: Drawn::default(),
+            settings: DrawnSettings::default(),
             extreme: None,
             style: Poll,
             processor: None,
@@ -254,60 +254,60 @@ impl ConsumersPlan {
             selection: Selection::Names,
             topics: self
                 .side_topic
-                .map_or(SUBSCRIPTIONS[1], |_| SUBSCRIPTIONS[swarm.pick(&choice("topics"), &[0, 0, 1, 2])]),
+                .map_or(SUBSCRIPTIONS[1], |_| SUBSCRIPTIONS[choices.pick(&choice("topics"), &[0, 0, 1, 2])]),
         };
         let (settings, is_busy) = (&mut machine.settings, self.side_topic.is_some_and(|topic| topic.is_busy));
         if let Some(coordinator) = &self.coordinator {
-            *settings = coordinator.member_settings(swarm, &name);
+            *settings = coordinator.member_settings(choices, &name);
             settings.set("group.id", GROUP_ID);
-            machine.style = swarm.pick(
+            machine.style = choices.pick(
                 &choice("style"),
                 &[Poll, Poll, Stream, Readers, if is_busy { Readers } else { Stream }, Readers],
             );
             machine.commits =
-                swarm.pick(&choice("commits"), &[Automatic, Automatic, Sync, Async, Record, WhenRevoked]);
+                choices.pick(&choice("commits"), &[Automatic, Automatic, Sync, Async, Record, WhenRevoked]);
             if machine.commits == Automatic {
                 settings.remove("enable.auto.commit");
             } else if settings.get("enable.auto.commit").is_none() {
                 settings.set("enable.auto.commit", false);
             }
-            if swarm.has(&choice("stores"), 20) {
+            if choices.has(&choice("stores"), 20) {
                 settings.set("enable.auto.offset.store", false);
             }
             let stores = settings.get("enable.auto.offset.store") == Some("false");
-            machine.has_worker = stores && machine.style != Readers && swarm.has(&choice("worker"), 60);
-            if swarm.has("processor", 25) && (index == 0 || swarm.has(&choice("processor"), 75)) {
-                machine.processor = Some(ProcessorPlan::draw(swarm, &name));
+            machine.has_worker = stores && machine.style != Readers && choices.has(&choice("worker"), 60);
+            if choices.has("processor", 25) && (index == 0 || choices.has(&choice("processor"), 75)) {
+                machine.processor = Some(ProcessorPlan::draw(choices, &name));
             }
-            if swarm.has(&choice("pattern"), 25) {
+            if choices.has(&choice("pattern"), 25) {
                 let by_broker = settings.get("group.protocol") == Some("consumer")
-                    && swarm.has(&choice("broker-pattern"), 50);
+                    && choices.has(&choice("broker-pattern"), 50);
                 machine.selection = if by_broker { Selection::BrokerPattern } else { Selection::Pattern };
             }
         } else {
-            *settings = clients::draw_common(swarm, &name);
-            settings.extend(swarm.settings(&name, CONSUMER));
-            machine.style = swarm.pick(&choice("style"), &[Poll, Poll, Stream]);
+            *settings = clients::draw_common(choices, &name);
+            settings.extend(choices.settings(&name, CONSUMER));
+            machine.style = choices.pick(&choice("style"), &[Poll, Poll, Stream]);
         }
         if self.has_backlog {
             machine.topics = SUBSCRIPTIONS[0];
             ["fetch.max.bytes", "max.partition.fetch.bytes"].iter().for_each(|name| settings.remove(name));
-            if swarm.has("no-inventions", 0) {
+            if choices.has("no-inventions", 0) {
                 settings.set("max.partition.fetch.bytes", 1 << 20);
             }
         } else if is_busy {
             // The limits for memory must be far below the size of the topic.
-            settings.set("fetch.max.bytes", swarm.pick(&choice("small-fetches"), &[20_000, 50_000]));
+            settings.set("fetch.max.bytes", choices.pick(&choice("small-fetches"), &[20_000, 50_000]));
             settings.remove("fetch.min.bytes");
             settings.remove("max.partition.fetch.bytes");
         }
         limit_fetch_wait(settings);
         let extreme = choice("extreme");
-        machine.extreme = swarm.has(&extreme, 5).then(|| {
+        machine.extreme = choices.has(&extreme, 5).then(|| {
             let mut settings = machine.settings.clone();
             let tables =
                 [EXTREME, CONSUMER_EXTREME, if self.coordinator.is_some() { GROUP_EXTREME } else { &[] }];
-            tables.iter().for_each(|table| settings.extend(swarm.settings(&extreme, table)));
+            tables.iter().for_each(|table| settings.extend(choices.settings(&extreme, table)));
             remove_other_protocol(&mut settings);
             settings
         });
@@ -321,9 +321,9 @@ impl ConsumersPlan {
         machine
     }
 
-    /// Whether the programs have a habit.
+    /// Whether the programs have a usage pattern.
     #[must_use]
-    pub fn has(&self, habit: Habit) -> bool {
-        self.habits.contains(&habit)
+    pub fn has(&self, usage_pattern: UsagePattern) -> bool {
+        self.usage.contains(&usage_pattern)
     }
 }

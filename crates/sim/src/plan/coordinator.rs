@@ -6,7 +6,7 @@ use milena_broker::BrokerConfig;
 
 use super::clients;
 use super::consumer_settings::{ASSIGNORS, CONSUMER, GROUP};
-use crate::swarm::{Drawn, Setting, Swarm};
+use crate::choices::{DrawnSettings, SeedChoices, Setting};
 
 const LIMIT: &str = "it only limits other settings";
 
@@ -55,7 +55,7 @@ pub enum Protocols {
 #[derive(Debug, Clone)]
 pub struct CoordinatorPlan {
     /// The brokers' settings.
-    pub settings: Drawn,
+    pub settings: DrawnSettings,
     /// The members' protocols.
     pub protocols: Protocols,
     /// The assignor that all classic members support.
@@ -66,22 +66,22 @@ pub struct CoordinatorPlan {
 
 impl CoordinatorPlan {
     /// A group that `is_crowded` uses one of the sticky assignors.
-    pub(crate) fn draw(swarm: &Swarm, is_crowded: bool) -> Self {
+    pub(crate) fn draw(choices: &SeedChoices, is_crowded: bool) -> Self {
         use Protocols::{Classic, Consumer, Mixed};
-        let mut settings = Drawn::default();
+        let mut settings = DrawnSettings::default();
         for (name, value) in QUICK_DEFAULTS {
             settings.set(name, value);
         }
-        settings.extend(swarm.settings("coordinator", BROKER_SETTINGS));
-        if swarm.has("stateful-members", 10) {
+        settings.extend(choices.settings("coordinator", BROKER_SETTINGS));
+        if choices.has("stateful-members", 10) {
             return Self { settings, protocols: Classic, assignor: "cooperative-sticky", is_stateful: true };
         }
         if is_crowded {
-            let assignor = swarm.pick("assignor", &["sticky", "cooperative-sticky"]);
+            let assignor = choices.pick("assignor", &["sticky", "cooperative-sticky"]);
             return Self { settings, protocols: Classic, assignor, is_stateful: false };
         }
-        let protocols = swarm.pick("protocols", &[Classic, Classic, Consumer, Consumer, Mixed]);
-        let assignor = match swarm.pick("assignor", &[ASSIGNORS, &["cooperative-sticky"]].concat()) {
+        let protocols = choices.pick("protocols", &[Classic, Classic, Consumer, Consumer, Mixed]);
+        let assignor = match choices.pick("assignor", &[ASSIGNORS, &["cooperative-sticky"]].concat()) {
             // Like Kafka's, the coordinator does not convert a group whose assignor has user data.
             "sticky" if protocols == Mixed => "range",
             assignor => assignor,
@@ -98,16 +98,16 @@ impl CoordinatorPlan {
     }
 
     /// Draws the settings of the member `name`. They are valid together, and fit those of the other members.
-    pub(crate) fn member_settings(&self, swarm: &Swarm, name: &str) -> Drawn {
-        let mut drawn = Drawn::default();
+    pub(crate) fn member_settings(&self, choices: &SeedChoices, name: &str) -> DrawnSettings {
+        let mut drawn = DrawnSettings::default();
         drawn.set("session.timeout.ms", 6_000);
         drawn.set("heartbeat.interval.ms", 1_000);
         drawn.set("max.poll.interval.ms", 8_000);
         // The members of a real group are often copies of one program.
-        let owner = if swarm.has("same-settings", 30) { "members" } else { name };
-        drawn.extend(clients::draw_common(swarm, owner));
+        let owner = if choices.has("same-settings", 30) { "members" } else { name };
+        drawn.extend(clients::draw_common(choices, owner));
         for table in [CONSUMER, GROUP] {
-            drawn.extend(swarm.settings(owner, table));
+            drawn.extend(choices.settings(owner, table));
         }
         drawn.set("client.id", name);
         if self.is_stateful || drawn.get("group.instance.id").is_some() {
@@ -139,7 +139,7 @@ impl CoordinatorPlan {
 
     /// How long the group may need to settle because of this member, when the cluster works again. Its last JoinGroup may be lost, and the
     /// session of the member before it may still run.
-    pub(crate) fn recovery_time(&self, member: &Drawn) -> Duration {
+    pub(crate) fn recovery_time(&self, member: &DrawnSettings) -> Duration {
         let session =
             member.number("session.timeout.ms").or(self.settings.number("group.consumer.session.timeout.ms"));
         let millis = session.unwrap_or(45_000) + 2 * member.number("max.poll.interval.ms").unwrap_or(300_000);
@@ -148,7 +148,7 @@ impl CoordinatorPlan {
 }
 
 /// Removes the settings that the member's protocol refuses.
-pub(super) fn remove_other_protocol(member: &mut Drawn) {
+pub(super) fn remove_other_protocol(member: &mut DrawnSettings) {
     if member.get("group.protocol") == Some("consumer") {
         for name in ["partition.assignment.strategy", "session.timeout.ms", "heartbeat.interval.ms"] {
             member.remove(name);

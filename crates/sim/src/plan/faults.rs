@@ -1,6 +1,6 @@
 //! [`FaultKind`]: the kinds of faults that a seed turns on. The name of the choice for `DeadHost` is `fault/dead-host`.
 
-use crate::swarm::Swarm;
+use crate::choices::SeedChoices;
 
 /// A kind of faults. Each one has its own schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,9 +123,9 @@ impl FaultKind {
     }
 
     /// Draws the kinds of a seed. Most seeds have a few, and some have many.
-    pub(super) fn draw(swarm: &Swarm) -> Vec<Self> {
-        let factor = swarm.chance("fault-kinds").pick(&[1, 2, 2, 2, 2, 2, 6]);
-        let drawn = SHARES.into_iter().filter(|(kind, share)| swarm.has(&kind.name(), share * factor / 2));
+    pub(super) fn draw(choices: &SeedChoices) -> Vec<Self> {
+        let factor = choices.rng("fault-kinds").pick(&[1, 2, 2, 2, 2, 2, 6]);
+        let drawn = SHARES.into_iter().filter(|(kind, share)| choices.has(&kind.name(), share * factor / 2));
         let mut kinds: Vec<_> = drawn.map(|(kind, _)| kind).collect();
         // A client changes to a new cluster only if all of its bootstrap servers lead there.
         if kinds.contains(&Self::WipedCluster) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use milena::processor::Order;
 
-use crate::swarm::Swarm;
+use crate::choices::SeedChoices;
 
 /// A member that runs a processor.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ pub struct ProcessorPlan {
     /// The longest time of a usual handler.
     pub work_time: Duration,
     /// The share of the calls that fail, panic, or take longer than max.poll.interval.ms, in tenths of a percent.
-    pub trouble_per_mille: u64,
+    pub faults_per_mille: u64,
     /// The database that each handler calls first, if there is one.
     pub database: Option<DatabasePlan>,
 }
@@ -50,28 +50,28 @@ pub struct DatabasePlan {
 
 impl ProcessorPlan {
     /// Draws the processor of the member `name`.
-    pub(super) fn draw(swarm: &Swarm, name: &str) -> Self {
+    pub(super) fn draw(choices: &SeedChoices, name: &str) -> Self {
         let choice = |what: &str| format!("{name}-{what}");
-        let millis = |what: &str, values: &[u64]| Duration::from_millis(swarm.pick(&choice(what), values));
+        let millis = |what: &str, values: &[u64]| Duration::from_millis(choices.pick(&choice(what), values));
         Self {
-            order: swarm
+            order: choices
                 .pick(&choice("order"), &[Order::ByKey, Order::ByKey, Order::ByPartition, Order::Unordered]),
-            concurrency: swarm.pick(&choice("concurrency"), &[100, 1, 2, 8]),
-            attempts: swarm.pick(&choice("attempts"), &[4, 1, 2, u32::MAX]),
+            concurrency: choices.pick(&choice("concurrency"), &[100, 1, 2, 8]),
+            attempts: choices.pick(&choice("attempts"), &[4, 1, 2, u32::MAX]),
             pause: millis("retry-pause", &[100, 1, 20, 3_000]),
             handler_timeout: Some(millis("handler-timeout", &[0, 0, 50, 2_000]))
                 .filter(|time| !time.is_zero()),
-            waiting_records: swarm.pick(&choice("waiting-records"), &[1_000, 1, 5, 30, 30]),
-            waiting_bytes: swarm.pick(&choice("waiting-bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
-            has_dead_letters: swarm.has(&choice("dead-letters"), 70),
-            drain_percent: swarm.pick(&choice("drain-percent"), &[100, 100, 20, 0]),
+            waiting_records: choices.pick(&choice("waiting-records"), &[1_000, 1, 5, 30, 30]),
+            waiting_bytes: choices.pick(&choice("waiting-bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
+            has_dead_letters: choices.has(&choice("dead-letters"), 70),
+            drain_percent: choices.pick(&choice("drain-percent"), &[100, 100, 20, 0]),
             work_time: millis("work-time", &[0, 5, 60, 60, 600]),
-            trouble_per_mille: swarm.pick(&choice("troubles"), &[0, 5, 30, 200]),
-            database: swarm.has(&choice("database"), 50).then(|| DatabasePlan {
+            faults_per_mille: choices.pick(&choice("troubles"), &[0, 5, 30, 200]),
+            database: choices.has(&choice("database"), 50).then(|| DatabasePlan {
                 outage_time: millis("outage-time", &[300, 4_000, 15_000]),
-                partition_step: swarm.pick(&choice("outage-partitions"), &[1, 2]),
-                key_step: swarm.pick(&choice("outage-keys"), &[1, 1, 3]),
-                hang_percent: swarm.pick(&choice("outage-hangs"), &[0, 30, 100]),
+                partition_step: choices.pick(&choice("outage-partitions"), &[1, 2]),
+                key_step: choices.pick(&choice("outage-keys"), &[1, 1, 3]),
+                hang_percent: choices.pick(&choice("outage-hangs"), &[0, 30, 100]),
             }),
         }
     }

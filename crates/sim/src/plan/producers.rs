@@ -5,7 +5,7 @@ use std::time::Duration;
 use milena_core::config::{Acks, ProducerConfig};
 
 use super::clients;
-use crate::swarm::{Drawn, Setting, Swarm, spread};
+use crate::choices::{DrawnSettings, SeedChoices, Setting, spread};
 
 const INT_MAX: i64 = i32::MAX as i64;
 const TRUE_OR_FALSE: &[&str] = &["true", "false"];
@@ -113,7 +113,7 @@ pub struct RecordKinds {
 
 /// What a program does until the faults are healed.
 #[derive(Debug, Clone)]
-pub struct Habits {
+pub struct ProducerUsage {
     /// The maximum number of records in one of its few large bursts, or 0.
     pub flood: u64,
     /// It sometimes sends nothing for many seconds.
@@ -134,7 +134,7 @@ pub struct ProducerPlan {
     /// The prefix of its choices, and its client.id.
     pub name: String,
     /// The settings that the program sets.
-    pub settings: Drawn,
+    pub settings: DrawnSettings,
     /// All settings, with the defaults.
     pub config: ProducerConfig,
     /// The number of tasks that share the producer.
@@ -152,59 +152,59 @@ pub struct ProducerPlan {
     /// The records.
     pub records: RecordKinds,
     /// The behaviour.
-    pub habits: Habits,
+    pub usage: ProducerUsage,
 }
 
 impl ProducerPlan {
     /// Draws the producers of a run. Slow readers get one producer with few records.
-    pub(super) fn draw_all(swarm: &Swarm, has_fast_readers: bool) -> Vec<Self> {
-        let mut first = Self::random(0, swarm);
+    pub(super) fn draw_all(choices: &SeedChoices, has_fast_readers: bool) -> Vec<Self> {
+        let mut first = Self::random(0, choices);
         if !has_fast_readers {
-            (first.pause, first.habits.flood) = (Duration::from_secs(1), first.habits.flood.min(30));
+            (first.pause, first.usage.flood) = (Duration::from_secs(1), first.usage.flood.min(30));
         }
         let second = (has_fast_readers
-            && swarm.has("second-producer", if swarm.is_large_world() { 70 } else { 15 }))
-        .then(|| Self::random(1, swarm));
+            && choices.has("second-producer", if choices.is_large_world() { 70 } else { 15 }))
+        .then(|| Self::random(1, choices));
         [first].into_iter().chain(second).collect()
     }
 
-    fn random(index: u64, swarm: &Swarm) -> Self {
+    fn random(index: u64, choices: &SeedChoices) -> Self {
         use Placement::{BuiltIn, Named, Partitioner, WrongPartitioner};
         use SendStyle::{AwaitEach, Collect, Flush, Forget, Mixed, SendAll, TrySend};
         let name = format!("producer-{index}");
         let choice = |what: &str| format!("{name}/{what}");
-        let has = |what, percent| swarm.has(&choice(what), percent);
+        let has = |what, percent| choices.has(&choice(what), percent);
         // A broker forgets only an idle producer, and that matters most if it then refuses a batch.
         let (idles, large) =
-            if swarm.choices().contains_key("producer-expiry") { (80, 70) } else { (30, 25) };
-        let mut settings = clients::draw(swarm, &name, &[PRODUCER]);
-        settings.extend(swarm.settings(&choice("ends"), ENDS));
+            if choices.enabled().contains_key("producer-expiry") { (80, 70) } else { (30, 25) };
+        let mut settings = clients::draw(choices, &name, &[PRODUCER]);
+        settings.extend(choices.settings(&choice("ends"), ENDS));
         repair(&mut settings);
-        let flood = spread(&mut swarm.chance(&choice("flood-size")), 30, 1_000).unsigned_abs();
+        let flood = spread(&mut choices.rng(&choice("flood-size")), 30, 1_000).unsigned_abs();
         Self {
             config: parse(&settings),
             settings,
-            tasks: swarm.pick(&choice("tasks"), &[1, 1, 1, 2, 3]),
-            style: swarm.pick(
+            tasks: choices.pick(&choice("tasks"), &[1, 1, 1, 2, 3]),
+            style: choices.pick(
                 &choice("style"),
                 &[Collect, Collect, AwaitEach, TrySend, SendAll, Flush, Forget, Mixed, Mixed],
             ),
-            placement: swarm.pick(
+            placement: choices.pick(
                 &choice("placement"),
                 &[Named, Named, Named, BuiltIn, BuiltIn, BuiltIn, Partitioner, WrongPartitioner],
             ),
             has_interceptor: has("interceptor", 10),
-            pause: Duration::from_millis(swarm.pick(&choice("pause"), &[1_000, 1_000, 300, 100])),
-            burst: swarm.pick(&choice("burst"), &[3, 1, 8]),
+            pause: Duration::from_millis(choices.pick(&choice("pause"), &[1_000, 1_000, 300, 100])),
+            burst: choices.pick(&choice("burst"), &[3, 1, 8]),
             records: RecordKinds {
-                key_percent: swarm.pick(&choice("key-percent"), &[100, 100, 95, 50, 0, 0]),
-                padding: swarm.pick(&choice("padding"), &[80, 80, 80, 250, 1_000]),
+                key_percent: choices.pick(&choice("key-percent"), &[100, 100, 95, 50, 0, 0]),
+                padding: choices.pick(&choice("padding"), &[80, 80, 80, 250, 1_000]),
                 has_headers: has("headers", 25),
                 has_empty_values: has("empty-values", 15),
                 has_large_records: has("large-records", large),
                 has_own_timestamps: has("timestamps", 20),
             },
-            habits: Habits {
+            usage: ProducerUsage {
                 flood: if has("floods", 50) { flood } else { 0 },
                 idles: has("idles", idles),
                 cancels: has("cancels", 25),
@@ -243,7 +243,7 @@ impl ProducerPlan {
 }
 
 /// Changes the settings that contradict others, which a builder would refuse.
-pub(crate) fn repair(settings: &mut Drawn) {
+pub(crate) fn repair(settings: &mut DrawnSettings) {
     let config = parse(settings);
     // Idempotence gives way to acks and retries, as it does if the user has not set it.
     if config.acks != Acks::All || config.retries == 0 {
@@ -268,7 +268,7 @@ pub(crate) fn repair(settings: &mut Drawn) {
 ///
 /// # Panics
 /// A table has an invalid value.
-pub(crate) fn parse(settings: &Drawn) -> ProducerConfig {
+pub(crate) fn parse(settings: &DrawnSettings) -> ProducerConfig {
     let mut config = ProducerConfig::default();
     for (name, value) in settings.iter() {
         if let Err(error) = config.set(name, value) {
@@ -284,7 +284,7 @@ mod tests {
     use milena_settings::Settings as _;
 
     use super::*;
-    use crate::swarm::{Forced, assert_complete};
+    use crate::choices::{Forced, assert_complete};
 
     #[test]
     fn each_setting_of_the_producer_is_drawn() {
@@ -294,7 +294,7 @@ mod tests {
     #[test]
     fn repaired_settings_are_valid() {
         for seed in 0..2_000 {
-            let mut config = ProducerPlan::random(0, &Swarm::new(seed, Forced::default())).config;
+            let mut config = ProducerPlan::random(0, &SeedChoices::new(seed, Forced::default())).config;
             config.set("bootstrap.servers", "a:1").unwrap();
             assert_eq!(config.validate(), Ok(()), "seed {seed}");
         }

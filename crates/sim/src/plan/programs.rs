@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::clients::{self, CLIENT};
-use crate::swarm::Drawn;
+use crate::choices::DrawnSettings;
 
 /// The settings that can prevent the work of a program, with values that allow it. Errors name these settings.
 const LIMITS: [(&str, i64); 5] = [
@@ -22,9 +22,9 @@ pub struct ProgramPlan {
     /// Its name, such as `writer-0`.
     pub name: String,
     /// The settings of its producer.
-    pub producer: Drawn,
+    pub producer: DrawnSettings,
     /// The settings of its consumer.
-    pub consumer: Drawn,
+    pub consumer: DrawnSettings,
 }
 
 impl ProgramPlan {
@@ -84,6 +84,6 @@ impl ProgramPlan {
 }
 
 /// Returns a setting that is a time in milliseconds.
-pub(crate) fn millis(drawn: &Drawn, name: &str, default: i64) -> Duration {
+pub(crate) fn millis(drawn: &DrawnSettings, name: &str, default: i64) -> Duration {
     Duration::from_millis(drawn.number(name).unwrap_or(default).unsigned_abs())
 }

@@ -7,8 +7,8 @@ use milena_broker::BrokerConfig;
 use super::clients;
 use super::consumer_settings::CONSUMER;
 use super::programs::{ProgramPlan, millis};
+use crate::choices::{DrawnSettings, SeedChoices, Setting};
 use crate::history::ShareRules;
-use crate::swarm::{Drawn, Setting, Swarm};
 
 /// The id of the group.
 pub(crate) const SHARE_GROUP: &str = "mailers";
@@ -94,25 +94,25 @@ const SHARE_CONSUMER: &[Setting] = &[
 #[derive(Debug, Clone)]
 pub struct SharePlan {
     /// The brokers' settings.
-    pub broker: Drawn,
+    pub broker: DrawnSettings,
     /// The settings of the group.
-    pub group: Drawn,
+    pub group: DrawnSettings,
     /// The members.
     pub workers: Vec<ProgramPlan>,
 }
 
 impl SharePlan {
-    pub(crate) fn draw(swarm: &Swarm) -> Self {
-        let (mut broker, mut group) = (Drawn::default(), Drawn::default());
+    pub(crate) fn draw(choices: &SeedChoices) -> Self {
+        let (mut broker, mut group) = (DrawnSettings::default(), DrawnSettings::default());
         for (name, value) in QUICK_DEFAULTS {
             broker.set(name, value);
         }
-        broker.extend(swarm.settings("share-groups", BROKER_SETTINGS));
+        broker.extend(choices.settings("share-groups", BROKER_SETTINGS));
         group.set("share.auto.offset.reset", "earliest");
-        group.extend(swarm.settings(SHARE_GROUP, GROUP_SETTINGS));
-        let workers = (0..swarm.pick("workers", &[1, 2, 2, 3])).map(|index| {
+        group.extend(choices.settings(SHARE_GROUP, GROUP_SETTINGS));
+        let workers = (0..choices.pick("workers", &[1, 2, 2, 3])).map(|index| {
             let name = format!("worker-{index}");
-            let mut consumer = clients::draw(swarm, &name, &[CONSUMER, SHARE_CONSUMER]);
+            let mut consumer = clients::draw(choices, &name, &[CONSUMER, SHARE_CONSUMER]);
             consumer.set("group.id", SHARE_GROUP);
             // These are settings of the group.
             consumer.remove("auto.offset.reset");
@@ -172,8 +172,8 @@ mod tests {
     use milena_settings::Settings as _;
 
     use super::{CONSUMER, SHARE_CONSUMER};
+    use crate::choices::assert_complete;
     use crate::plan::clients::CLIENT;
-    use crate::swarm::assert_complete;
 
     #[test]
     fn each_setting_of_a_share_consumer_is_drawn() {

@@ -9,8 +9,8 @@ use super::consumer_settings::{CONSUMER, limit_fetch_wait};
 use super::coordinator::CoordinatorPlan;
 use super::producers::{self, PRODUCER};
 use super::programs::ProgramPlan;
+use crate::choices::{DrawnSettings, SeedChoices, Setting};
 use crate::history::TransactionRules;
-use crate::swarm::{Drawn, Setting, Swarm};
 
 /// The topic of the writers. It keeps all records, and is an input of processors and workers.
 pub const LEDGER: &str = "ledger";
@@ -63,13 +63,13 @@ pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone)]
 pub struct TransactionPlan {
     /// The brokers' settings.
-    pub broker: Drawn,
+    pub broker: DrawnSettings,
     /// The first epoch of each transactional.id.
     pub first_epoch: i16,
     /// The rules of the processors' group.
     pub coordinator: CoordinatorPlan,
     /// The settings of [`OUTPUT`] that differ from those of [`LEDGER`].
-    pub output: Drawn,
+    pub output: DrawnSettings,
     /// The programs that consume, transform and produce.
     pub processors: Vec<ProgramPlan>,
     /// The programs that only produce.
@@ -82,18 +82,18 @@ pub struct TransactionPlan {
 
 impl TransactionPlan {
     /// Draws all kinds of programs.
-    pub(crate) fn draw(swarm: &Swarm) -> Self {
-        let mut plan = Self::draw_writers(swarm, swarm.pick("writers", &[0, 1, 1, 2]));
-        let reset = swarm.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
-        let are_static = swarm.has("static-processors", 25);
-        plan.has_quiet_night = swarm.has("quiet-night", 4);
+    pub(crate) fn draw(choices: &SeedChoices) -> Self {
+        let mut plan = Self::draw_writers(choices, choices.pick("writers", &[0, 1, 1, 2]));
+        let reset = choices.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
+        let are_static = choices.has("static-processors", 25);
+        plan.has_quiet_night = choices.has("quiet-night", 4);
         if plan.has_quiet_night {
             plan.broker.set("offsets.retention.minutes", 1);
             plan.broker.set("offsets.retention.check.interval.ms", 1_000);
         }
-        for index in 0..swarm.pick("processors", &[1, 2, 2, 3]) {
+        for index in 0..choices.pick("processors", &[1, 2, 2, 3]) {
             let name = format!("processor-{index}");
-            let mut consumer = plan.coordinator.member_settings(swarm, &name);
+            let mut consumer = plan.coordinator.member_settings(choices, &name);
             limit_fetch_wait(&mut consumer);
             // A processor sends nothing until its group has rebalanced and a fetch has returned. If its id always expired in that time,
             // it could never commit, with any client.
@@ -111,10 +111,10 @@ impl TransactionPlan {
             if are_static {
                 consumer.set("group.instance.id", &name);
             }
-            plan.processors.push(ProgramPlan { producer: draw_producer(swarm, &name), consumer, name });
+            plan.processors.push(ProgramPlan { producer: draw_producer(choices, &name), consumer, name });
         }
         let name = "auditor".to_owned();
-        let mut consumer = clients::draw(swarm, &name, &[CONSUMER]);
+        let mut consumer = clients::draw(choices, &name, &[CONSUMER]);
         limit_fetch_wait(&mut consumer);
         consumer.set("isolation.level", "read_committed");
         consumer.set("auto.offset.reset", "earliest");
@@ -123,15 +123,15 @@ impl TransactionPlan {
     }
 
     /// Draws only writers.
-    pub(crate) fn draw_writers(swarm: &Swarm, count: usize) -> Self {
-        let mut broker = Drawn::default();
+    pub(crate) fn draw_writers(choices: &SeedChoices, count: usize) -> Self {
+        let mut broker = DrawnSettings::default();
         broker.set("transaction.state.log.num.partitions", 1);
-        broker.extend(swarm.settings("transactions", BROKER_SETTINGS));
+        broker.extend(choices.settings("transactions", BROKER_SETTINGS));
         let writers = (0..count).map(|index| {
             let name = format!("writer-{index}");
-            let mut producer = draw_producer(swarm, &name);
+            let mut producer = draw_producer(choices, &name);
             if broker.get("transaction.two.phase.commit.enable").is_some()
-                && swarm.has(&format!("{name}-prepares"), 70)
+                && choices.has(&format!("{name}-prepares"), 70)
             {
                 producer.set("transaction.two.phase.commit.enable", true);
                 producer.remove("transaction.timeout.ms");
@@ -141,9 +141,9 @@ impl TransactionPlan {
         Self {
             writers: writers.collect(),
             broker,
-            first_epoch: swarm.pick("first-epoch", &[0, 0, 32_760, 32_764, 32_765, 32_766]),
-            coordinator: CoordinatorPlan::draw(swarm, false),
-            output: swarm.settings(OUTPUT, OUTPUT_SETTINGS),
+            first_epoch: choices.pick("first-epoch", &[0, 0, 32_760, 32_764, 32_765, 32_766]),
+            coordinator: CoordinatorPlan::draw(choices, false),
+            output: choices.settings(OUTPUT, OUTPUT_SETTINGS),
             processors: Vec::new(),
             readers: Vec::new(),
             has_quiet_night: false,
@@ -166,8 +166,8 @@ impl TransactionPlan {
     }
 
     /// Returns the settings of [`LEDGER`] or [`OUTPUT`]. They replace the brokers' defaults that would refuse or remove records.
-    pub(crate) fn topic_settings(&self, topic: &str) -> Drawn {
-        let mut settings = Drawn::default();
+    pub(crate) fn topic_settings(&self, topic: &str) -> DrawnSettings {
+        let mut settings = DrawnSettings::default();
         settings.set("cleanup.policy", "delete");
         settings.set("max.message.bytes", OWN_BATCH_BYTES_MAX);
         for name in ["retention.ms", "retention.bytes"] {
@@ -188,13 +188,13 @@ impl TransactionPlan {
         self.output.get("cleanup.policy").is_some()
     }
 
-    pub(crate) fn rules(&self, swarm: &Swarm) -> TransactionRules {
+    pub(crate) fn rules(&self, choices: &SeedChoices) -> TransactionRules {
         let reset = self.processors.first().and_then(|processor| processor.consumer.get("auto.offset.reset"));
         TransactionRules {
             has_processors: reset.is_some(),
             starts_at_beginning: reset == Some("earliest"),
             has_v2: self.broker.get("transaction.version").is_none(),
-            has_old_brokers: swarm.choices().contains_key("versions"),
+            has_old_brokers: choices.enabled().contains_key("versions"),
             lacks_verification: self.broker.get("transaction.partition.verification.enable") == Some("false"),
         }
     }
@@ -211,10 +211,10 @@ impl TransactionPlan {
     }
 }
 
-fn draw_producer(swarm: &Swarm, program: &str) -> Drawn {
+fn draw_producer(choices: &SeedChoices, program: &str) -> DrawnSettings {
     let name = format!("{program}-producer");
-    let mut drawn = clients::draw(swarm, &name, &[PRODUCER, TRANSACTIONAL]);
-    drawn.extend(swarm.settings(&format!("{name}-ends"), TRANSACTIONAL_ENDS));
+    let mut drawn = clients::draw(choices, &name, &[PRODUCER, TRANSACTIONAL]);
+    drawn.extend(choices.settings(&format!("{name}-ends"), TRANSACTIONAL_ENDS));
     drawn.set("transactional.id", program);
     drawn.set("acks", "all");
     drawn.set("enable.idempotence", true);

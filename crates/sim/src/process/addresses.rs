@@ -49,17 +49,17 @@ impl Addresses {
         for (kind, name) in
             ["wire/moved", "wire/silent", "wire/swapped", "wire/unknown-name"].into_iter().enumerate()
         {
-            if !(plan.has_faults && plan.swarm.has(name, 8)) {
+            if !(plan.has_faults && plan.choices.has(name, 8)) {
                 continue;
             }
-            let mut chance = plan.swarm.chance(&format!("{name}/schedule"));
-            for _ in 0..chance.range(1, 4) {
+            let mut rng = plan.choices.rng(&format!("{name}/schedule"));
+            for _ in 0..rng.range(1, 4) {
                 let (at, lasts) = (
-                    chance.time(Duration::ZERO, plan.faults_for),
-                    chance.time(Duration::ZERO, plan.faults_for / 2),
+                    rng.time(Duration::ZERO, plan.faults_for),
+                    rng.time(Duration::ZERO, plan.faults_for / 2),
                 );
-                let (broker, other) = (chance.pick(&plan.brokers), chance.pick(&plan.brokers));
-                let old = chance.pick(&[Route::Silent, Route::Refused, Route::To(other)]);
+                let (broker, other) = (rng.pick(&plan.brokers), rng.pick(&plan.brokers));
+                let old = rng.pick(&[Route::Silent, Route::Refused, Route::To(other)]);
                 let kinds = [
                     Change::Moved(old),
                     Change::Forgotten,
@@ -70,9 +70,9 @@ impl Addresses {
             }
         }
         if plan.may_meet_other_cluster(client) {
-            let mut chance = plan.swarm.chance("wire/other-cluster/schedule");
-            let at = chance.time(Duration::ZERO, plan.faults_for / 2);
-            changes.push((at, chance.pick(&plan.brokers), Change::TakenOver));
+            let mut rng = plan.choices.rng("wire/other-cluster/schedule");
+            let at = rng.time(Duration::ZERO, plan.faults_for / 2);
+            changes.push((at, rng.pick(&plan.brokers), Change::TakenOver));
         }
         changes.sort_by_key(|(at, ..)| *at);
         Self { sim: Arc::clone(sim), client, changes }

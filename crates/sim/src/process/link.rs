@@ -6,9 +6,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
+use crate::choices::spread;
 use crate::network::MachineId;
 use crate::sim::{Phase, Sim};
-use crate::swarm::spread;
 
 /// The range of a narrow link, in bytes per second.
 const RATES: (i64, i64) = (10_000, 3_000_000);
@@ -43,17 +43,17 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Self {
-        let swarm = &sim.plan.swarm;
+        let choices = &sim.plan.choices;
         let (is_narrow, is_distant) = (sim.plan.has_narrow_links(), sim.plan.has_distant_links());
-        let changes = if (is_narrow || is_distant) && swarm.has("link/changes", 50) { 4 } else { 0 };
-        let mut chance = swarm.chance(&format!("link/{client}"));
+        let changes = if (is_narrow || is_distant) && choices.has("link/changes", 50) { 4 } else { 0 };
+        let mut rng = choices.rng(&format!("link/{client}"));
         let mut shapes = Vec::new();
         for index in 0..=changes {
             let from =
-                if index == 0 { Duration::ZERO } else { chance.time(Duration::ZERO, sim.plan.faults_for) };
-            let rate = spread(&mut chance, RATES.0, RATES.1).cast_unsigned();
-            let round_trip = spread(&mut chance, ROUND_TRIPS.0, ROUND_TRIPS.1).cast_unsigned();
-            let is_perfect = changes > 0 && chance.one_in(3);
+                if index == 0 { Duration::ZERO } else { rng.time(Duration::ZERO, sim.plan.faults_for) };
+            let rate = spread(&mut rng, RATES.0, RATES.1).cast_unsigned();
+            let round_trip = spread(&mut rng, ROUND_TRIPS.0, ROUND_TRIPS.1).cast_unsigned();
+            let is_perfect = changes > 0 && rng.one_in(3);
             let rate = (is_narrow && !is_perfect).then_some(rate);
             let round_trip = Duration::from_millis(if is_distant && !is_perfect { round_trip } else { 0 });
             shapes.push((from, Shape { rate, round_trip }));

@@ -23,9 +23,9 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use self::socket::Sockets;
-use crate::chance::Chance;
-use crate::memory::{Account, Charged};
+use crate::memory::{Account, AccountGuard};
 use crate::note;
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim, client_clock_ms};
 
 /// The maximum number of turns of a process at the same virtual time. More mean that it is in an endless loop.
@@ -56,7 +56,7 @@ struct Kernel {
 }
 
 struct State {
-    chance: Chance,
+    rng: SimRng,
     /// The number of calls of `freeze` without a `resume`.
     freezes: u32,
     has_crashed: bool,
@@ -70,9 +70,9 @@ struct State {
 impl Process {
     /// Starts a program on the machine of client `id`. When it returns, its other tasks and the drivers of its dropped clients continue.
     pub fn start(sim: &Arc<Sim>, id: u32, program: impl Future<Output = ()> + Send + 'static) -> Self {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         let state = State {
-            chance: sim.chance("process", id.cast_signed()).fork(),
+            rng: sim.rng("process", id.cast_signed()).fork(),
             freezes: 0,
             has_crashed: false,
             frozen_tasks: Vec::new(),
@@ -127,11 +127,11 @@ impl Process {
             note!(self.0.sim.trace, "c{} goes on", self.0.id);
             let lasted = self.0.sim.now() - state.frozen_since;
             state.frozen_for += lasted;
-            self.0.sockets.delay_reads(state.chance.below(MAX_LATE_READS + 1));
+            self.0.sockets.delay_reads(state.rng.below(MAX_LATE_READS + 1));
             // A scheduler continues them in any order.
             while !state.frozen_tasks.is_empty() {
                 let count = state.frozen_tasks.len();
-                let next = state.chance.index(count);
+                let next = state.rng.index(count);
                 state.frozen_tasks.swap_remove(next).wake();
             }
         }
@@ -239,16 +239,16 @@ impl World for Kernel {
     }
 
     fn blocking_delay(&self) -> Duration {
-        self.state.lock().chance.time(Duration::ZERO, MAX_DELAY)
+        self.state.lock().rng.time(Duration::ZERO, MAX_DELAY)
     }
 
     fn random(&self) -> u64 {
-        self.state.lock().chance.number()
+        self.state.lock().rng.number()
     }
 
     fn run_turn(&self, context: &Context<'_>, poll: &mut dyn FnMut()) {
         if self.may_run(context) {
-            let _charged = Charged::to(self.account);
+            let _charged = AccountGuard::to(self.account);
             let _running = Running(RUNNING.replace(self.this.upgrade()));
             poll();
         }

@@ -19,10 +19,10 @@ use super::addresses::{Addresses, Route};
 use super::buffers::Buffers;
 use super::link::{Direction, Link};
 use super::proxy::{Proxy, ProxyConnection};
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::network::{MachineId, SimStream};
 use crate::sim::Sim;
-use crate::witness::Witness;
+use crate::wire_observer::WireObserver;
 
 /// The number of bytes that TCP sends to a host that does not respond.
 const MAX_UNACKNOWLEDGED: usize = 64 << 10;
@@ -34,7 +34,7 @@ pub(super) struct Sockets {
     addresses: Addresses,
     link: Link,
     proxy: Arc<Proxy>,
-    witness: Mutex<Witness>,
+    wire_observer: Mutex<WireObserver>,
     opened: Mutex<Vec<Weak<Mutex<Buffers>>>>,
 }
 
@@ -46,7 +46,7 @@ impl Sockets {
             addresses: Addresses::draw(sim, id),
             link: Link::draw(sim, id),
             proxy: Proxy::draw(sim, id),
-            witness: Mutex::new(Witness::new(Arc::clone(sim), id)),
+            wire_observer: Mutex::new(WireObserver::new(Arc::clone(sim), id)),
             opened: Mutex::default(),
         })
     }
@@ -65,14 +65,14 @@ impl Sockets {
         };
         let stream =
             self.sim.network.connect(self.machine, MachineId::Broker(broker), address.port()).await?;
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         let buffers = Arc::<Mutex<Buffers>>::default();
         let id = {
             let mut opened = self.opened.lock();
             opened.push(Arc::downgrade(&buffers));
             ConnectionId(opened.len() as u64)
         };
-        self.witness.lock().connect(id, broker);
+        self.wire_observer.lock().connect(id, broker);
         let proxy = ProxyConnection::new(&self.proxy, broker, is_of_other_cluster);
         tokio::spawn(Arc::clone(&self).carry(Arc::clone(&buffers), stream, proxy, broker));
         Ok(Box::new(ClientSocket {
@@ -177,7 +177,7 @@ struct ClientSocket {
     sockets: Arc<Sockets>,
     id: ConnectionId,
     buffers: Arc<Mutex<Buffers>>,
-    /// The incomplete frames that the witness has not seen yet.
+    /// The incomplete frames that the wire observer has not seen yet.
     written: BytesMut,
     read: BytesMut,
 }
@@ -191,7 +191,7 @@ impl Socket for ClientSocket {
 impl Drop for ClientSocket {
     fn drop(&mut self) {
         self.buffers.lock().close();
-        self.sockets.witness.lock().disconnect();
+        self.sockets.wire_observer.lock().disconnect();
     }
 }
 
@@ -201,12 +201,12 @@ impl AsyncRead for ClientSocket {
         context: &mut Context<'_>,
         target: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (this, _uncharged) = (self.get_mut(), Charged::to_nobody());
+        let (this, _uncharged) = (self.get_mut(), AccountGuard::to_nobody());
         let start = target.filled().len();
         ready!(this.buffers.lock().poll_read(context, target))?;
         this.read.extend_from_slice(&target.filled()[start..]);
         while let Some(frame) = split_frame(&mut this.read) {
-            this.sockets.witness.lock().receive(&this.id, &frame.slice(4..));
+            this.sockets.wire_observer.lock().receive(&this.id, &frame.slice(4..));
         }
         Poll::Ready(Ok(()))
     }
@@ -214,12 +214,12 @@ impl AsyncRead for ClientSocket {
 
 impl AsyncWrite for ClientSocket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let (this, _uncharged) = (self.get_mut(), Charged::to_nobody());
+        let (this, _uncharged) = (self.get_mut(), AccountGuard::to_nobody());
         let bytes = &bytes[..ready!(this.buffers.lock().poll_write(context, bytes))?];
         this.written.extend_from_slice(bytes);
         while let Some(frame) = split_frame(&mut this.written) {
             let closed_at = this.buffers.lock().ended_at;
-            this.sockets.witness.lock().send(this.id, &frame, closed_at);
+            this.sockets.wire_observer.lock().send(this.id, &frame, closed_at);
         }
         Poll::Ready(Ok(bytes.len()))
     }

@@ -7,7 +7,7 @@ use milena::metadata::TopicInfo;
 use milena::producer::{Partitioner, ProducerInterceptor, RecordInfo, RecordMetadata};
 use milena::{Error, Record};
 
-use super::ledger::Ledger;
+use super::recorder::ProducerRecorder;
 use crate::history::RecordId;
 use crate::plan::Placement;
 use crate::sim::Phase;
@@ -18,7 +18,7 @@ const CALLS_MAX: u32 = 1_000;
 /// Selects the partitions in turn. It leaves some records to the producer.
 #[derive(Debug)]
 pub(super) struct RoundRobin {
-    pub(super) ledger: Ledger,
+    pub(super) recorder: ProducerRecorder,
     pub(super) calls: AtomicUsize,
 }
 
@@ -26,15 +26,15 @@ impl Partitioner for RoundRobin {
     fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32> {
         let id = RecordId::of(record.key, record.value)?;
         let (turn, count) = (self.calls.fetch_add(1, Ordering::Relaxed), topic.partitions.len());
-        let is_wrong = self.ledger.plan.placement == Placement::WrongPartitioner
-            && self.ledger.sim.phase() == Phase::Running;
+        let is_wrong = self.recorder.plan.placement == Placement::WrongPartitioner
+            && self.recorder.sim.phase() == Phase::Running;
         let partition = match id.number % 7 {
             2 => None,
             3 if is_wrong && turn % 2 == 0 => Some(-1),
             3 if is_wrong => i32::try_from(count).ok(),
             _ => i32::try_from(turn % count).ok(),
         };
-        let calls = self.ledger.update_record(id, |sent| {
+        let calls = self.recorder.update_record(id, |sent| {
             sent.partition = partition;
             sent.partitioner_calls += 1;
             sent.partitioner_calls

@@ -6,8 +6,8 @@ use std::time::Duration;
 use milena::producer::Compression;
 use tokio::time::{sleep, timeout};
 
-use super::ledger::Ledger;
 use super::program;
+use super::recorder::ProducerRecorder;
 use crate::history::{ProducerHistory, ProducerPromises, ProducerWorld};
 use crate::plan::{FaultKind, ProducerPlan, ms, secs};
 use crate::process::Process;
@@ -21,26 +21,26 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
     let machine =
         ProducerHistory { promises: promises(&plan, &sim), world: world(&sim), ..Default::default() };
     sim.history().producers.insert(id, machine);
-    let mut chance = sim.plan.swarm.chance(&format!("{}/machine", plan.name));
-    let ledger = Ledger { sim: Arc::clone(&sim), id, plan: Arc::new(plan) };
-    let habits = &ledger.plan.habits;
-    let start = || Process::start(&sim, id, program::run(ledger.clone()));
+    let mut rng = sim.plan.choices.rng(&format!("{}/machine", plan.name));
+    let recorder = ProducerRecorder { sim: Arc::clone(&sim), id, plan: Arc::new(plan) };
+    let usage = &recorder.plan.usage;
+    let start = || Process::start(&sim, id, program::run(recorder.clone()));
     let mut process = start();
-    while !process.has_ended() && (habits.freezes || habits.crashes) {
-        let has_ended = timeout(chance.time(ms(1), secs(8)), process.ended()).await.is_ok();
+    while !process.has_ended() && (usage.freezes || usage.crashes) {
+        let has_ended = timeout(rng.time(ms(1), secs(8)), process.ended()).await.is_ok();
         if has_ended || sim.phase() != Phase::Running {
             break;
         }
-        if habits.crashes && (!habits.freezes || chance.one_in(2)) {
+        if usage.crashes && (!usage.freezes || rng.one_in(2)) {
             process.crash();
-            sleep(chance.time(ms(0), secs(1))).await;
+            sleep(rng.time(ms(0), secs(1))).await;
             process = start();
         } else {
-            let (from, longest) = (sim.now(), chance.pick(&[ms(100), secs(3), secs(12)]));
+            let (from, longest) = (sim.now(), rng.pick(&[ms(100), secs(3), secs(12)]));
             process.freeze();
-            sleep(chance.time(ms(1), longest)).await;
+            sleep(rng.time(ms(1), longest)).await;
             process.resume();
-            ledger.update_machine(|machine| machine.freezes.push(from..=sim.now()));
+            recorder.update_machine(|machine| machine.freezes.push(from..=sim.now()));
         }
     }
     process.ended().await;
@@ -78,7 +78,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
         delivery_timeout: config.delivery_timeout,
         time_to_deliver: config.delivery_timeout.saturating_sub(config.linger + reconnect_time),
         recovery_time: (plan.can_work() && !may_lose_cluster).then(|| plan.recovery_time()),
-        failover_time: plan.failover_time().filter(|_| !sim.plan.swarm.has("no-inventions", 0)),
+        failover_time: plan.failover_time().filter(|_| !sim.plan.choices.has("no-inventions", 0)),
     }
 }
 

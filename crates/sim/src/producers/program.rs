@@ -9,14 +9,14 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::ledger::Ledger;
+use super::recorder::ProducerRecorder;
 use super::session::Session;
 use super::writer::Writer;
-use crate::chance::Chance;
 use crate::checkers::liveness::RECOVERY;
 use crate::note;
 use crate::plan::{ProducerPlan, ms, secs};
 use crate::process::{Process, held_bytes, spawn};
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
 
 /// How a program ends its producer.
@@ -40,27 +40,27 @@ pub(super) fn close_timeout(plan: &ProducerPlan) -> Duration {
     if plan.can_work() { plan.config.delivery_timeout.min(secs(120)) } else { secs(3) }
 }
 
-pub(super) async fn run(ledger: Ledger) {
-    let Ledger { sim, plan, .. } = &ledger;
+pub(super) async fn run(recorder: ProducerRecorder) {
+    let ProducerRecorder { sim, plan, .. } = &recorder;
     let (mut background, mut writers) = (Vec::new(), Vec::new());
     let mut proof_deadline = None;
-    let first_client = ledger.update_machine(|machine| machine.clients);
+    let first_client = recorder.update_machine(|machine| machine.clients);
     loop {
-        let client = ledger.update_machine(|machine| machine.clients);
-        let mut chance = sim.plan.swarm.chance(&format!("{}/client-{client}", plan.name));
-        let (session, producer) = match Session::open(&ledger) {
+        let client = recorder.update_machine(|machine| machine.clients);
+        let mut rng = sim.plan.choices.rng(&format!("{}/client-{client}", plan.name));
+        let (session, producer) = match Session::open(&recorder) {
             Ok(opened) => opened,
-            Err(error) => return ledger.report("no producer", format_args!("{error}")),
+            Err(error) => return recorder.report("no producer", format_args!("{error}")),
         };
         let (handovers, received) = mpsc::unbounded_channel();
         let collector = spawn(Arc::clone(&session).collect(received));
-        let mut writer = || Writer::new(&session, &producer, &handovers, chance.fork());
+        let mut writer = || Writer::new(&session, &producer, &handovers, rng.fork());
         let prover = writer();
         writers.retain(|task: &JoinHandle<()>| !task.is_finished());
         for _ in 0..plan.tasks {
             writers.push(spawn(writer().run()));
         }
-        let ending = wait_for_ending(&session, &mut chance).await;
+        let ending = wait_for_ending(&session, &mut rng).await;
         let has_failed = session.is_over();
         session.end();
         if sim.phase() >= Phase::Draining && proof_deadline.is_none() {
@@ -70,23 +70,23 @@ pub(super) async fn run(ledger: Ledger) {
             proof_deadline = Some(sim.now() + proof_time(plan) + expiry);
         }
         match proof_deadline.filter(|_| !has_failed) {
-            Some(deadline) => prove_recovery(&ledger, prover, deadline).await,
+            Some(deadline) => prove_recovery(&recorder, prover, deadline).await,
             None => drop(prover),
         }
         drop(handovers);
         background.extend(end(&session, producer, collector, ending).await);
-        let has_recovered = ledger.update_machine(|machine| machine.has_recovered);
+        let has_recovered = recorder.update_machine(|machine| machine.has_recovered);
         if proof_deadline.is_some_and(|deadline| has_recovered || sim.now() >= deadline) {
             break;
         }
-        sleep(chance.time(ms(1), ms(300))).await;
+        sleep(rng.time(ms(1), ms(300))).await;
     }
     // A dropped producer may still be delivering its records, and a writer whose `send` waits still holds a clone of it.
     let expired_at = sim.now() + close_timeout(plan);
     let is_busy = || {
         !writers.iter().all(JoinHandle::is_finished)
             || Process::current().has_connections()
-            || has_unanswered_records(&ledger, first_client)
+            || has_unanswered_records(&recorder, first_client)
     };
     while !background.is_empty() && is_busy() && sim.now() < expired_at {
         sleep(ms(500)).await;
@@ -97,11 +97,11 @@ pub(super) async fn run(ledger: Ledger) {
     drop(writers);
     // The tasks of the connections end a moment after their driver.
     sleep(ms(100)).await;
-    ledger.update_machine(|machine| machine.memory.at_end = held_bytes());
+    recorder.update_machine(|machine| machine.memory.at_end = held_bytes());
 }
 
 /// Whether a record of this process has neither a known result nor an acknowledgement on the wire.
-fn has_unanswered_records(Ledger { sim, id, .. }: &Ledger, first_client: u32) -> bool {
+fn has_unanswered_records(ProducerRecorder { sim, id, .. }: &ProducerRecorder, first_client: u32) -> bool {
     let history = sim.history();
     let mut queued =
         history.sent_by(*id).filter(|sent| sent.queued.is_some_and(|queued| queued.client >= first_client));
@@ -109,17 +109,17 @@ fn has_unanswered_records(Ledger { sim, id, .. }: &Ledger, first_client: u32) ->
 }
 
 /// Waits until the input ends, the producer fails, or the program wants a new one.
-async fn wait_for_ending(session: &Session, chance: &mut Chance) -> Ending {
-    let Ledger { sim, plan, .. } = &session.ledger;
+async fn wait_for_ending(session: &Session, rng: &mut SimRng) -> Ending {
+    let ProducerRecorder { sim, plan, .. } = &session.recorder;
     let orderly = Ending::Close(close_timeout(plan));
-    let (lifetime, short) = (chance.time(ms(0), secs(8)), chance.time(ms(0), ms(100)));
+    let (lifetime, short) = (rng.time(ms(0), secs(8)), rng.time(ms(0), ms(100)));
     // A dropped producer goes on for delivery.timeout.ms.
     let plain = if close_timeout(plan) == plan.config.delivery_timeout { Ending::Drop } else { orderly };
     let sudden = [orderly, Ending::Close(ms(0)), Ending::Close(short), Ending::DropClose(short), plain];
-    let sudden = chance.pick(&sudden);
+    let sudden = rng.pick(&sudden);
     let rebuild = async {
         sleep(lifetime).await;
-        if !plan.habits.rebuilds || sim.phase() != Phase::Running {
+        if !plan.usage.rebuilds || sim.phase() != Phase::Running {
             std::future::pending::<()>().await;
         }
     };
@@ -140,8 +140,8 @@ async fn input_ended(sim: &Sim) {
 /// Waits while the producer works through its backlog, so that the records of the proof do not have to wait behind it.
 ///
 /// The backlog moves as long as further records go out for the first time. Retries do not count, because they can go on for ever.
-async fn wait_for_backlog(Session { ledger, client, .. }: &Session) {
-    let Ledger { sim, id, plan } = ledger;
+async fn wait_for_backlog(Session { recorder, client, .. }: &Session) {
+    let ProducerRecorder { sim, id, plan } = recorder;
     let started_at = sim.now();
     loop {
         let (mut moved_at, mut largest) = (started_at, None);
@@ -165,17 +165,17 @@ async fn wait_for_backlog(Session { ledger, client, .. }: &Session) {
 }
 
 /// Sends records until each partition has accepted one.
-async fn prove_recovery(ledger: &Ledger, mut prover: Writer, deadline: Duration) {
+async fn prove_recovery(recorder: &ProducerRecorder, mut prover: Writer, deadline: Duration) {
     let attempts = async {
         loop {
             match prover.reach_all_partitions().await {
-                Ok(true) => return ledger.update_machine(|machine| machine.has_recovered = true),
+                Ok(true) => return recorder.update_machine(|machine| machine.has_recovered = true),
                 Err(error) if error.is_fatal() => return,
                 _ => sleep(ms(500)).await,
             }
         }
     };
-    let _checker_decides = timeout(deadline.saturating_sub(ledger.sim.now()), attempts).await;
+    let _checker_decides = timeout(deadline.saturating_sub(recorder.sim.now()), attempts).await;
 }
 
 /// Ends a producer. Returns the collector if it still waits for results.
@@ -185,30 +185,30 @@ async fn end(
     collector: JoinHandle<()>,
     ending: Ending,
 ) -> Option<JoinHandle<()>> {
-    let ledger = &session.ledger;
-    note!(ledger.sim.trace, "c{} ends its producer: {ending:?}", ledger.id);
+    let recorder = &session.recorder;
+    note!(recorder.sim.trace, "c{} ends its producer: {ending:?}", recorder.id);
     let (Ending::Close(grace) | Ending::DropClose(grace)) = ending else {
-        ledger.sim.visit("a producer was dropped without close");
-        let deadline = ledger.sim.now() + ledger.plan.config.delivery_timeout;
-        ledger.update_machine(|machine| machine.close_deadlines.insert(session.client, deadline));
+        recorder.sim.visit("a producer was dropped without close");
+        let deadline = recorder.sim.now() + recorder.plan.config.delivery_timeout;
+        recorder.update_machine(|machine| machine.close_deadlines.insert(session.client, deadline));
         return Some(collector);
     };
-    let deadline = ledger.sim.now() + grace;
-    ledger.update_machine(|machine| machine.close_deadlines.insert(session.client, deadline));
+    let deadline = recorder.sim.now() + grace;
+    recorder.update_machine(|machine| machine.close_deadlines.insert(session.client, deadline));
     let (limit, patience) = match ending {
         Ending::Close(limit) => (limit, Duration::MAX),
-        _ => (close_timeout(&ledger.plan), grace),
+        _ => (close_timeout(&recorder.plan), grace),
     };
-    let from = ledger.sim.now();
+    let from = recorder.sim.now();
     let Ok(result) = timeout(patience, producer.close(limit)).await else { return Some(collector) };
-    ledger.note_end("`close`", from, limit);
+    recorder.note_end("`close`", from, limit);
     if result.is_err() {
-        ledger.sim.visit("close reported undelivered records");
+        recorder.sim.visit("close reported undelivered records");
     }
     // All calls and deliveries end with the producer.
-    let closed_at = ledger.sim.now();
+    let closed_at = recorder.sim.now();
     let _panic_is_reported = collector.await;
-    ledger.note_end("a call after `close`", closed_at, Duration::ZERO);
+    recorder.note_end("a call after `close`", closed_at, Duration::ZERO);
     session.note_closed(&result);
     None
 }

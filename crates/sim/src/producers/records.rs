@@ -3,13 +3,13 @@
 use milena::Record;
 use milena::record::Header;
 
-use super::ledger::Ledger;
-use crate::chance::Chance;
+use super::recorder::ProducerRecorder;
+use crate::choices::spread;
 use crate::history::{Content, RecordId, Sent, content_hash};
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::plan::{Placement, TOPIC};
+use crate::rng::SimRng;
 use crate::sim::client_clock_ms;
-use crate::swarm::spread;
 
 const HEADERS: &[Header<'static>] = &[
     Header { key: "trace", value: Some(b"ab12") },
@@ -35,12 +35,12 @@ pub(super) struct Draft {
 
 impl Draft {
     /// Notes that the program passes the record to the producer now, and returns it.
-    pub(super) fn begin(&self, ledger: &Ledger) -> Record<'_> {
+    pub(super) fn begin(&self, recorder: &ProducerRecorder) -> Record<'_> {
         let Self { headers, partition, timestamp, .. } = *self;
         let (key, value) = (self.key.as_deref(), self.value.as_deref());
         let raw_headers = headers.iter().map(|header| (header.key.as_bytes(), header.value));
         let sent = Sent {
-            at: ledger.sim.now(),
+            at: recorder.sim.now(),
             partition,
             content: Content {
                 size: [key, value].into_iter().flatten().map(<[u8]>::len).sum(),
@@ -50,67 +50,67 @@ impl Draft {
             },
             ..Sent::default()
         };
-        ledger.update_record(self.id, |known| *known = sent);
+        recorder.update_record(self.id, |known| *known = sent);
         Record { partition, timestamp, key, value, headers, ..Record::to(TOPIC) }
     }
 }
 
 /// Creates records.
 pub(super) struct RecordSource {
-    ledger: Ledger,
-    chance: Chance,
+    recorder: ProducerRecorder,
+    rng: SimRng,
     /// Whether one of the next records has about the size of a limit.
     is_large_due: bool,
 }
 
 impl RecordSource {
-    pub(super) fn new(ledger: Ledger, chance: Chance) -> Self {
-        Self { ledger, chance, is_large_due: false }
+    pub(super) fn new(recorder: ProducerRecorder, rng: SimRng) -> Self {
+        Self { recorder, rng, is_large_due: false }
     }
 
     /// Makes one of the next records large, if the plan has such records.
     pub(super) fn add_large_record(&mut self) {
-        self.is_large_due = self.ledger.plan.records.has_large_records;
+        self.is_large_due = self.recorder.plan.records.has_large_records;
     }
 
     /// A small record with a key, which each topic accepts.
     pub(super) fn plain(&mut self, partition: Option<i32>) -> Draft {
-        let _uncharged = Charged::to_nobody();
-        let id = self.ledger.next_record_id();
-        let key = format!("key-{}", self.chance.below(20)).into_bytes();
-        let padding = self.chance.index(PLAIN_PADDING);
+        let _uncharged = AccountGuard::to_nobody();
+        let id = self.recorder.next_record_id();
+        let key = format!("key-{}", self.rng.below(20)).into_bytes();
+        let padding = self.rng.index(PLAIN_PADDING);
         let value = self.value(id, padding);
         Draft { id, key: Some(key), value: Some(value), headers: &[], partition, timestamp: None }
     }
 
     /// A record for a topic with this number of partitions. It is plain unless `is_varied`.
     pub(super) fn next(&mut self, partitions: usize, is_varied: bool) -> Draft {
-        let _uncharged = Charged::to_nobody();
-        let plan = std::sync::Arc::clone(&self.ledger.plan);
-        let partition = i32::try_from(self.chance.index(partitions)).ok();
+        let _uncharged = AccountGuard::to_nobody();
+        let plan = std::sync::Arc::clone(&self.recorder.plan);
+        let partition = i32::try_from(self.rng.index(partitions)).ok();
         let mut draft = self.plain(partition.filter(|_| plan.placement == Placement::Named));
         if !is_varied {
             return draft;
         }
         let kinds = &plan.records;
-        draft.key = draft.key.filter(|_| self.chance.percent(kinds.key_percent));
+        draft.key = draft.key.filter(|_| self.rng.percent(kinds.key_percent));
         if kinds.has_headers {
-            draft.headers = &HEADERS[..self.chance.index(HEADERS.len() + 1)];
+            draft.headers = &HEADERS[..self.rng.index(HEADERS.len() + 1)];
         }
-        if kinds.has_own_timestamps && self.chance.one_in(8) {
+        if kinds.has_own_timestamps && self.rng.one_in(8) {
             let (now, distance) =
-                (client_clock_ms(self.ledger.sim.now()), spread(&mut self.chance, 1_000, 30 * DAY_MS));
-            draft.timestamp = Some(self.chance.pick(&[now - distance, now - distance, now + distance, 0]));
+                (client_clock_ms(self.recorder.sim.now()), spread(&mut self.rng, 1_000, 30 * DAY_MS));
+            draft.timestamp = Some(self.rng.pick(&[now - distance, now - distance, now + distance, 0]));
         }
-        if kinds.has_empty_values && self.chance.one_in(5) {
+        if kinds.has_empty_values && self.rng.one_in(5) {
             draft.key = Some(draft.id.to_string().into_bytes());
-            draft.value = self.chance.one_in(2).then(Vec::new);
-        } else if self.is_large_due && self.chance.one_in(2) {
+            draft.value = self.rng.one_in(2).then(Vec::new);
+        } else if self.is_large_due && self.rng.one_in(2) {
             self.is_large_due = false;
             let padding = self.large_size();
             draft.value = Some(self.value(draft.id, padding));
         } else if kinds.padding > PLAIN_PADDING {
-            let padding = self.chance.index(kinds.padding);
+            let padding = self.rng.index(kinds.padding);
             draft.value = Some(self.value(draft.id, padding));
         }
         draft
@@ -118,21 +118,21 @@ impl RecordSource {
 
     /// A size that is a little below or above one of the limits.
     fn large_size(&mut self) -> usize {
-        let config = &self.ledger.plan.config;
-        let most = if self.chance.one_in(50) { SIZE_MAX } else { USUAL_SIZE_MAX };
+        let config = &self.recorder.plan.config;
+        let most = if self.rng.one_in(50) { SIZE_MAX } else { USUAL_SIZE_MAX };
         let own = [config.batch_size, config.max_request_size, config.buffer_memory, 5_000];
-        let limits = own.into_iter().chain(self.ledger.sim.plan.size_limits());
+        let limits = own.into_iter().chain(self.recorder.sim.plan.size_limits());
         let limits: Vec<usize> = limits.filter(|limit| *limit <= most).collect();
-        (self.chance.pick(&limits) + 20).saturating_sub(self.chance.index(250))
+        (self.rng.pick(&limits) + 20).saturating_sub(self.rng.index(250))
     }
 
     /// The record's id, and then bytes that a codec can shrink, or random ones.
     fn value(&mut self, id: RecordId, padding: usize) -> Vec<u8> {
         let mut value = id.to_string().into_bytes();
         let end = value.len() + padding;
-        if self.chance.one_in(3) {
+        if self.rng.one_in(3) {
             while value.len() < end {
-                value.extend(self.chance.number().to_le_bytes());
+                value.extend(self.rng.number().to_le_bytes());
             }
         }
         value.resize(end, b'x');

@@ -10,17 +10,17 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use super::extensions::{ResultCounter, RoundRobin};
-use super::ledger::Ledger;
+use super::recorder::ProducerRecorder;
 use crate::history::{Failure, Outcome, RecordId};
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::plan::Placement;
 
 /// Deliveries with their records, and the time at which the last one was queued.
-pub(super) type Handover = (Vec<RecordId>, Deliveries, Duration);
+pub(super) type QueuedDeliveries = (Vec<RecordId>, Deliveries, Duration);
 
 /// The state of the program around one producer.
 pub(super) struct Session {
-    pub(super) ledger: Ledger,
+    pub(super) recorder: ProducerRecorder,
     /// How many producers the machine had built before this one.
     pub(super) client: u32,
     is_over: AtomicBool,
@@ -35,27 +35,28 @@ pub(super) struct Session {
 
 impl Session {
     /// Builds a producer.
-    pub(super) fn open(ledger: &Ledger) -> Result<(Arc<Self>, Producer)> {
-        let Ledger { sim, plan, .. } = ledger;
+    pub(super) fn open(recorder: &ProducerRecorder) -> Result<(Arc<Self>, Producer)> {
+        let ProducerRecorder { sim, plan, .. } = recorder;
         let builder = Producer::builder(sim.plan.bootstrap());
         let mut builder =
             plan.settings.iter().fold(builder, |builder, (name, value)| builder.set(name, value));
         if matches!(plan.placement, Placement::Partitioner | Placement::WrongPartitioner) {
-            builder = builder.partitioner(RoundRobin { ledger: ledger.clone(), calls: AtomicUsize::new(0) });
+            builder =
+                builder.partitioner(RoundRobin { recorder: recorder.clone(), calls: AtomicUsize::new(0) });
         }
         let intercepted = Arc::default();
         if plan.has_interceptor {
             builder = builder.interceptor(ResultCounter(Arc::clone(&intercepted)));
         }
-        if sim.plan.swarm.has("no-inventions", 0) {
+        if sim.plan.choices.has("no-inventions", 0) {
             builder = builder.without_inventions();
         }
-        let client = ledger.update_machine(|machine| {
+        let client = recorder.update_machine(|machine| {
             machine.clients += 1;
             machine.clients - 1
         });
         let session = Self {
-            ledger: ledger.clone(),
+            recorder: recorder.clone(),
             client,
             is_over: AtomicBool::new(false),
             on_end: Notify::new(),
@@ -84,15 +85,15 @@ impl Session {
 
     pub(super) fn note_queued(&self, record: RecordId) {
         self.queued.fetch_add(1, Ordering::Relaxed);
-        self.ledger.note_queued(record, self.client);
+        self.recorder.note_queued(record, self.client);
     }
 
     /// Notes that a call has not queued its record.
     pub(super) fn note_refused(&self, record: RecordId, error: &Error) {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         // The error of `send_all` speaks for the earlier records too.
         let failure = Failure { maybe_written: false, ..Failure::from(error) };
-        self.ledger.note_outcome(record, Outcome::Failed(failure));
+        self.recorder.note_outcome(record, Outcome::Failed(failure));
         self.end_if_fatal(error);
     }
 
@@ -103,8 +104,8 @@ impl Session {
         result: &Result<milena::producer::RecordMetadata>,
         from: Duration,
     ) {
-        self.ledger.note_end_of_wait("a delivery", Some(record), from);
-        self.ledger.note_result(record, result);
+        self.recorder.note_end_of_wait("a delivery", Some(record), from);
+        self.recorder.note_result(record, result);
         if let Err(error) = result {
             self.end_if_fatal(error);
         }
@@ -112,7 +113,7 @@ impl Session {
 
     fn end_if_fatal(&self, error: &Error) {
         if error.is_fatal() && !self.is_over() {
-            self.ledger.sim.visit("a producer failed for good");
+            self.recorder.sim.visit("a producer failed for good");
             self.end();
         }
     }
@@ -121,16 +122,18 @@ impl Session {
     pub(super) fn compare(&self, call: &str, summary: &Result<()>, deliveries: Vec<(RecordId, Delivery)>) {
         for (record, mut delivery) in deliveries {
             let Some(result) = delivery.result() else {
-                self.ledger.report("ended early", format_args!("`{call}` has not waited for {record:?}"));
+                self.recorder.report("ended early", format_args!("`{call}` has not waited for {record:?}"));
                 continue;
             };
-            self.ledger.note_result(record, &result);
+            self.recorder.note_result(record, &result);
             let Err(error) = result else { continue };
             self.end_if_fatal(&error);
             match summary {
-                Ok(()) => self.ledger.report("hidden failure", format_args!("`{call}` is Ok after: {error}")),
+                Ok(()) => {
+                    self.recorder.report("hidden failure", format_args!("`{call}` is Ok after: {error}"));
+                }
                 Err(summary) if error.maybe_written() && !summary.maybe_written() => {
-                    self.ledger
+                    self.recorder
                         .report("not written", format_args!("`{call}` says so without proof: {error}"));
                 }
                 Err(_) => {}
@@ -141,17 +144,17 @@ impl Session {
     /// Handles the result of `close`, when all tasks have ended.
     pub(super) fn note_closed(&self, result: &Result<()>) {
         let (seen, queued) = (self.intercepted.load(Ordering::Relaxed), self.queued.load(Ordering::Relaxed));
-        if self.ledger.plan.has_interceptor && seen != queued {
-            self.ledger.report("interceptor", format_args!("it saw {seen} results of {queued} records"));
+        if self.recorder.plan.has_interceptor && seen != queued {
+            self.recorder.report("interceptor", format_args!("it saw {seen} results of {queued} records"));
         }
         self.compare("close", result, std::mem::take(&mut self.unread.lock()));
         if result.is_err() {
             return;
         }
         // `close` has vouched for the records whose deliveries were dropped.
-        let now = self.ledger.sim.now();
-        for (record, sent) in &mut self.ledger.sim.history().sent {
-            if record.producer == self.ledger.id
+        let now = self.recorder.sim.now();
+        for (record, sent) in &mut self.recorder.sim.history().sent {
+            if record.producer == self.recorder.id
                 && sent.queued.is_some_and(|queued| queued.client == self.client)
             {
                 sent.outcome.get_or_insert((now, Outcome::Acknowledged { partition: None, offset: None }));
@@ -160,17 +163,18 @@ impl Session {
     }
 
     /// Reads the results that other tasks hand over, until all these tasks have ended.
-    pub(super) async fn collect(self: Arc<Self>, mut handovers: mpsc::UnboundedReceiver<Handover>) {
+    pub(super) async fn collect(self: Arc<Self>, mut handovers: mpsc::UnboundedReceiver<QueuedDeliveries>) {
         while let Some((records, mut deliveries, from)) = handovers.recv().await {
             if records.len() != deliveries.len() {
                 let counts = (records.len(), deliveries.len());
-                self.ledger.report("missing deliveries", format_args!("records and deliveries: {counts:?}"));
+                self.recorder
+                    .report("missing deliveries", format_args!("records and deliveries: {counts:?}"));
                 continue;
             }
             for record in records {
                 let (result, from) = match deliveries.try_next() {
                     // It has arrived at an unknown time during the wait for an earlier record, whose deadline can be the later one.
-                    Some(result) => (Some(result), self.ledger.sim.now()),
+                    Some(result) => (Some(result), self.recorder.sim.now()),
                     None => (deliveries.next().await, from),
                 };
                 result.iter().for_each(|result| self.note_delivery(record, result, from));

@@ -9,13 +9,13 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::records::{Draft, RecordSource};
-use super::session::{Handover, Session};
-use crate::chance::Chance;
+use super::session::{QueuedDeliveries, Session};
 use crate::checkers::liveness::RECOVERY;
 use crate::history::RecordId;
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::plan::{SendStyle, TOPIC, ms, secs};
 use crate::process::held_bytes;
+use crate::rng::SimRng;
 use crate::sim::Phase;
 
 /// The maximum pause between two bursts after all faults are healed.
@@ -35,76 +35,76 @@ const STYLES: [SendStyle; 6] = [
 pub(super) struct Writer {
     session: Arc<Session>,
     producer: Producer,
-    collector: mpsc::UnboundedSender<Handover>,
+    collector: mpsc::UnboundedSender<QueuedDeliveries>,
     records: RecordSource,
-    chance: Chance,
+    rng: SimRng,
 }
 
 impl Writer {
     pub(super) fn new(
         session: &Arc<Session>,
         producer: &Producer,
-        collector: &mpsc::UnboundedSender<Handover>,
-        mut chance: Chance,
+        collector: &mpsc::UnboundedSender<QueuedDeliveries>,
+        mut rng: SimRng,
     ) -> Self {
-        let records = RecordSource::new(session.ledger.clone(), chance.fork());
+        let records = RecordSource::new(session.recorder.clone(), rng.fork());
         Self {
             session: Arc::clone(session),
             producer: producer.clone(),
             collector: collector.clone(),
             records,
-            chance,
+            rng,
         }
     }
 
     /// Sends until the session ends.
     pub(super) async fn run(mut self) {
         let session = Arc::clone(&self.session);
-        let (sim, plan) = (&session.ledger.sim, &session.ledger.plan);
+        let (sim, plan) = (&session.recorder.sim, &session.recorder.plan);
         let mut was_idle = false;
         while !session.is_over() {
             let is_wild = sim.phase() == Phase::Running;
             let may_flood = is_wild
-                && plan.habits.flood > 0
-                && session.ledger.update_machine(|machine| machine.created) < FLOODS_UNTIL;
-            let count = match may_flood && self.chance.one_in(if was_idle { 2 } else { 10 }) {
-                true => self.chance.range(plan.habits.flood / 2, plan.habits.flood),
-                false if was_idle => self.chance.range(1, plan.burst * 3),
-                false => self.chance.range(1, plan.burst),
+                && plan.usage.flood > 0
+                && session.recorder.update_machine(|machine| machine.created) < FLOODS_UNTIL;
+            let count = match may_flood && self.rng.one_in(if was_idle { 2 } else { 10 }) {
+                true => self.rng.range(plan.usage.flood / 2, plan.usage.flood),
+                false if was_idle => self.rng.range(1, plan.burst * 3),
+                false => self.rng.range(1, plan.burst),
             };
-            if was_idle || self.chance.one_in(15) {
+            if was_idle || self.rng.one_in(15) {
                 self.records.add_large_record();
             }
             self.send_burst(count, is_wild).await;
-            was_idle = is_wild && plan.habits.idles && self.chance.one_in(5);
+            was_idle = is_wild && plan.usage.idles && self.rng.one_in(5);
             let pause = match (was_idle, is_wild) {
-                (true, _) => self.chance.time(ms(300), secs(8)),
-                (false, true) => self.chance.time(ms(1), plan.pause * u32::try_from(plan.tasks).unwrap_or(1)),
-                (false, false) => self.chance.time(ms(1), PAUSE_WHEN_HEALED),
+                (true, _) => self.rng.time(ms(300), secs(8)),
+                (false, true) => self.rng.time(ms(1), plan.pause * u32::try_from(plan.tasks).unwrap_or(1)),
+                (false, false) => self.rng.time(ms(1), PAUSE_WHEN_HEALED),
             };
             let _slept = timeout(pause, session.ended()).await;
         }
     }
 
     async fn send_burst(&mut self, count: u64, is_wild: bool) {
-        let plan = Arc::clone(&self.session.ledger.plan);
+        let plan = Arc::clone(&self.session.recorder.plan);
         let view = self.producer.metadata().view();
         let partitions = view.cluster.topic(TOPIC).map_or(1, |topic| topic.partitions.len());
         let mut drafts = {
-            let _uncharged = Charged::to_nobody();
+            let _uncharged = AccountGuard::to_nobody();
             Vec::from_iter((0..count).map(|_| self.records.next(partitions, is_wild)))
         };
-        let style = if plan.style == SendStyle::Mixed { self.chance.pick(&STYLES) } else { plan.style };
+        let style = if plan.style == SendStyle::Mixed { self.rng.pick(&STYLES) } else { plan.style };
         if style == SendStyle::AwaitEach {
             drafts.truncate(usize::try_from(plan.burst).unwrap_or(1));
         }
         // Some bursts take a while, so that records arrive while earlier ones are in flight.
-        let pause_every = self.chance.pick(&[usize::MAX, drafts.len().div_ceil(20)]);
-        let pauses = (pause_every, self.chance.pick(&[ms(2), ms(10)]));
-        let drops_deliveries = self.chance.one_in(2);
-        let longest = self.chance.pick(&[ms(0), ms(10), secs(1)]);
-        let patience = self.chance.time(ms(0), longest);
-        let is_cancelled = is_wild && plan.habits.cancels && self.chance.one_in(3);
+        let pause_every = self.rng.pick(&[usize::MAX, drafts.len().div_ceil(20)]);
+        let pauses = (pause_every, self.rng.pick(&[ms(2), ms(10)]));
+        let drops_deliveries = self.rng.one_in(2);
+        let longest = self.rng.pick(&[ms(0), ms(10), secs(1)]);
+        let patience = self.rng.time(ms(0), longest);
+        let is_cancelled = is_wild && plan.usage.cancels && self.rng.one_in(3);
         let burst = async {
             match style {
                 SendStyle::SendAll => self.send_all(&drafts).await,
@@ -114,7 +114,7 @@ impl Writer {
         if !is_cancelled {
             burst.await;
         } else if timeout(patience, burst).await.is_err() {
-            self.session.ledger.sim.visit("a producer's call was dropped");
+            self.session.recorder.sim.visit("a producer's call was dropped");
         }
     }
 
@@ -135,7 +135,7 @@ impl Writer {
                 sleep(pause).await;
             }
             let Ok(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
-            let now = session.ledger.sim.now();
+            let now = session.recorder.sim.now();
             match style {
                 SendStyle::AwaitEach => session.note_delivery(draft.id, &delivery.await, now),
                 SendStyle::Flush => unflushed.push((draft.id, delivery)),
@@ -151,10 +151,10 @@ impl Writer {
     }
 
     async fn send(&self, draft: &Draft, is_try: bool) -> Result<Delivery> {
-        let ledger = &self.session.ledger;
-        let (record, from) = (draft.begin(ledger), ledger.sim.now());
+        let recorder = &self.session.recorder;
+        let (record, from) = (draft.begin(recorder), recorder.sim.now());
         let result = if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
-        ledger.note_end("`send`", from, ledger.plan.config.max_block);
+        recorder.note_end("`send`", from, recorder.plan.config.max_block);
         match &result {
             Ok(_) => self.session.note_queued(draft.id),
             Err(error) => self.session.note_refused(draft.id, error),
@@ -163,20 +163,20 @@ impl Writer {
     }
 
     async fn send_all(&self, drafts: &[Draft]) {
-        let (session, ledger) = (&self.session, &self.session.ledger);
+        let (session, recorder) = (&self.session, &self.session.recorder);
         // `send_all` takes the next record when it has queued the one before.
-        let (mut begun, mut from) = (Vec::new(), ledger.sim.now());
+        let (mut begun, mut from) = (Vec::new(), recorder.sim.now());
         let mut drafts = drafts.iter();
         let records = std::iter::from_fn(|| {
             let draft = drafts.next()?;
             begun.last().into_iter().for_each(|record| session.note_queued(*record));
-            ledger.note_end("`send_all`", from, ledger.plan.config.max_block);
+            recorder.note_end("`send_all`", from, recorder.plan.config.max_block);
             begun.push(draft.id);
-            from = ledger.sim.now();
-            Some(draft.begin(ledger))
+            from = recorder.sim.now();
+            Some(draft.begin(recorder))
         });
         let result = self.producer.send_all(records).await;
-        ledger.note_end("`send_all`", from, ledger.plan.config.max_block);
+        recorder.note_end("`send_all`", from, recorder.plan.config.max_block);
         let Some(last) = begun.last().copied() else { return };
         let deliveries = match result {
             Ok(deliveries) => {
@@ -187,47 +187,48 @@ impl Writer {
                 begun.pop();
                 session.note_refused(last, &error);
                 if !begun.is_empty() && !error.maybe_written() {
-                    ledger.report("not written", format_args!("`send_all` has queued records: {error}"));
+                    recorder.report("not written", format_args!("`send_all` has queued records: {error}"));
                 }
                 Deliveries::take_from(&error).unwrap_or_default()
             }
         };
         self.check_memory();
-        let _collector_lives = self.collector.send((begun, deliveries, ledger.sim.now()));
+        let _collector_lives = self.collector.send((begun, deliveries, recorder.sim.now()));
     }
 
     async fn flush(&self, mut deliveries: Vec<(RecordId, Delivery)>) {
-        let ledger = &self.session.ledger;
+        let recorder = &self.session.recorder;
         // `flush` does not report the records that have failed before.
         deliveries.retain_mut(|(record, delivery)| {
-            delivery.result().inspect(|result| ledger.note_result(*record, result)).is_none()
+            delivery.result().inspect(|result| recorder.note_result(*record, result)).is_none()
         });
-        let from = ledger.sim.now();
+        let from = recorder.sim.now();
         let result = self.producer.flush().await;
-        ledger.note_end_of_wait("`flush`", None, from);
+        recorder.note_end_of_wait("`flush`", None, from);
         self.session.compare("flush", &result, deliveries);
     }
 
     pub(super) fn hand_over(&self, record: RecordId, delivery: Delivery) {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         let mut deliveries = Deliveries::new();
         deliveries.push(delivery);
-        let _collector_lives = self.collector.send((vec![record], deliveries, self.session.ledger.sim.now()));
+        let _collector_lives =
+            self.collector.send((vec![record], deliveries, self.session.recorder.sim.now()));
     }
 
     /// Sends a plain record to each partition, and returns whether all of them have reached their leaders.
     pub(super) async fn reach_all_partitions(&mut self) -> Result<bool> {
-        let ledger = self.session.ledger.clone();
-        let from = ledger.sim.now();
+        let recorder = self.session.recorder.clone();
+        let from = recorder.sim.now();
         let partitions = self.producer.partitions_for(TOPIC).await;
-        ledger.note_end("`partitions_for`", from, ledger.plan.config.max_block);
+        recorder.note_end("`partitions_for`", from, recorder.plan.config.max_block);
         let mut are_delivered = true;
         for partition in 0..partitions?.len() {
             let draft = self.records.plain(i32::try_from(partition).ok());
             let delivery = self.send(&draft, false).await?;
-            let from = ledger.sim.now();
+            let from = recorder.sim.now();
             // The partition may be one of a deleted topic.
-            let Ok(result) = timeout(ledger.plan.recovery_time().max(RECOVERY), delivery).await else {
+            let Ok(result) = timeout(recorder.plan.recovery_time().max(RECOVERY), delivery).await else {
                 return Ok(false);
             };
             self.session.note_delivery(draft.id, &result, from);
@@ -242,6 +243,6 @@ impl Writer {
 
     fn check_memory(&self) {
         let held = held_bytes();
-        self.session.ledger.update_machine(|machine| machine.memory.peak = machine.memory.peak.max(held));
+        self.session.recorder.update_machine(|machine| machine.memory.peak = machine.memory.peak.max(held));
     }
 }

@@ -88,7 +88,7 @@ struct Process {
     broker: Option<SimulatedBroker>,
     tasks: Vec<AbortHandle>,
     /// Notifies the broker about changes of the cluster.
-    news: Option<UnboundedSender<()>>,
+    registry_changes: Option<UnboundedSender<()>>,
     /// Whether the machine has lost power. Then the disk must be restored before the next start.
     lost_power: bool,
 }
@@ -152,7 +152,7 @@ impl Host {
     }
 
     /// Sets whether the broker should run.
-    pub fn put_to_use(&self, is_in_use: bool) {
+    pub fn set_in_use(&self, is_in_use: bool) {
         self.is_in_use.store(is_in_use, Ordering::Relaxed);
     }
 
@@ -273,14 +273,14 @@ impl Host {
                 note!(sim.trace, "b{} starts", self.id);
                 let (listener, arrivals) = unbounded_channel();
                 sim.network.listen(self.machine(), listener);
-                let (news, notifications) = unbounded_channel();
+                let (registry_changes, notifications) = unbounded_channel();
                 // Notify the broker, because it may have missed a change.
-                let _listens = news.send(());
+                let _listens = registry_changes.send(());
                 process.tasks = vec![
                     broker.spawn(accept(sim.clone(), self.id, broker.handler(), arrivals)),
-                    broker.spawn(take_part(sim.clone(), self.id, broker.membership(), notifications)),
+                    broker.spawn(run_membership(sim.clone(), self.id, broker.membership(), notifications)),
                 ];
-                process.news = Some(news);
+                process.registry_changes = Some(registry_changes);
                 process.broker = Some(broker);
             }
             Err(error) => note!(sim.trace, "b{} does not start: {error}", self.id),
@@ -293,7 +293,7 @@ impl Host {
         let (remains, tasks) = {
             let mut process = self.process();
             let Some(broker) = process.broker.take() else { return };
-            process.news = None;
+            process.registry_changes = None;
             process.lost_power =
                 matches!(ending, Ending::PowerCut | Ending::Unplugged) || self.disk.is_powered_off();
             (broker.kill(), std::mem::take(&mut process.tasks))
@@ -321,8 +321,8 @@ impl Host {
             sim.note_disk_loss(self.id, false);
         }
         let plan = {
-            let mut chance = sim.chance("power-cut", self.id);
-            if chance.percent(30) { CrashPlan::DropUnsynced } else { CrashPlan::Torn(chance.number()) }
+            let mut rng = sim.rng("power-cut", self.id);
+            if rng.percent(30) { CrashPlan::DropUnsynced } else { CrashPlan::Torn(rng.number()) }
         };
         if let Err(error) = self.disk.restart(plan) {
             sim.history().broken.push(format!("the disk of broker {} does not come back: {error}", self.id));
@@ -366,8 +366,8 @@ impl Host {
 
     /// Notifies the broker that the cluster has changed.
     pub fn notify(&self) {
-        if let Some(news) = &self.process().news {
-            let _ended = news.send(());
+        if let Some(registry_changes) = &self.process().registry_changes {
+            let _ended = registry_changes.send(());
         }
     }
 }
@@ -383,28 +383,33 @@ async fn gone(remains: &KilledBroker) -> bool {
 }
 
 /// Renews the session and handles changes of the cluster after a delay.
-async fn take_part(sim: Arc<Sim>, id: i32, membership: SimulatedMembership, mut news: UnboundedReceiver<()>) {
+async fn run_membership(
+    sim: Arc<Sim>,
+    id: i32,
+    membership: SimulatedMembership,
+    mut registry_changes: UnboundedReceiver<()>,
+) {
     let Some(host) = sim.host(id).cloned() else { return };
     let mut beats = interval(sim.registry.heartbeat_interval());
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let is_news = tokio::select! {
+        let has_changed = tokio::select! {
             biased;
-            change = news.recv() => match change {
+            change = registry_changes.recv() => match change {
                 Some(()) => true,
                 None => return,
             },
             _ = beats.tick() => false,
         };
-        if is_news {
-            while news.try_recv().is_ok() {}
-            let delay = sim.chance("watch", id).time(Duration::ZERO, WATCH_DELAY);
+        if has_changed {
+            while registry_changes.try_recv().is_ok() {}
+            let delay = sim.rng("watch", id).time(Duration::ZERO, WATCH_DELAY);
             sleep(delay).await;
         }
         if host.is_cut_off.load(Ordering::Relaxed) {
             continue;
         }
-        if is_news {
+        if has_changed {
             let view = sim.registry.watch().borrow().clone();
             membership.apply_registry_view(&view);
         } else {

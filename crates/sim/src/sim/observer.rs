@@ -10,7 +10,7 @@ use milena_storage::LogReader;
 
 use super::{Sim, Trigger, client_clock_ms};
 use crate::history::{
-    ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, ThinCommit, Watermark,
+    ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, UnderReplicatedCommit, Watermark,
 };
 use crate::note;
 use crate::plan::TOPIC;
@@ -269,7 +269,12 @@ impl Change<'_> {
             let min_in_sync = usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
             let required = min_in_sync.min(assigned.original_replicas().len());
             if copies < required {
-                archived.thin_commits.push(ThinCommit { at: self.sim.now(), offset, copies, required });
+                archived.thin_commits.push(UnderReplicatedCommit {
+                    at: self.sim.now(),
+                    offset,
+                    copies,
+                    required,
+                });
             }
         }
     }

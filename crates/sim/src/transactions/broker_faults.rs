@@ -8,13 +8,13 @@ use milena_protocol::records::RecordBatches;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::chance::Chance;
 use crate::faults::{Fault, blocked};
 use crate::groups::coordinator_faults::{next_coordinator, random_failure};
 use crate::history::TRANSACTIONS_TOPIC;
 use crate::network::MachineId;
 use crate::note;
 use crate::plan::{ms, secs};
+use crate::rng::SimRng;
 use crate::sim::{Sim, Trigger};
 
 /// The states in the coordinator's log, by their number.
@@ -34,38 +34,38 @@ const REQUESTS: [(ApiKey, u64); 6] = [
 ];
 
 /// Runs until `until`.
-pub(crate) async fn inject(sim: &Arc<Sim>, mut chance: Chance, until: Instant) {
-    let mut under_way = JoinSet::new();
+pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
+    let mut active_faults = JoinSet::new();
     loop {
         let apis: Vec<_> = REQUESTS
             .iter()
-            .filter(|(_, percent)| chance.percent(*percent))
+            .filter(|(_, percent)| rng.percent(*percent))
             .map(|(api, _)| Trigger::Request(*api))
             .collect();
         let Ok((Trigger::Request(api), asked)) = timeout_at(until, sim.next_trigger(&apis)).await else {
             break;
         };
-        let lasts = chance.time(ms(10), sim.plan.session_timeout * 2);
-        if chance.one_in(4) {
+        let lasts = rng.time(ms(10), sim.plan.session_timeout * 2);
+        if rng.one_in(4) {
             lose_responses(sim, api, asked).await;
             continue;
         }
         // From before the request arrives until after its markers are written.
-        sleep(chance.time(ms(0), (sim.plan.latency.1 + sim.plan.disk + ms(1)) * 6)).await;
-        let broker = if chance.one_in(3) { chance.pick(&sim.plan.brokers) } else { asked };
+        sleep(rng.time(ms(0), (sim.plan.latency.1 + sim.plan.disk + ms(1)) * 6)).await;
+        let broker = if rng.one_in(3) { rng.pick(&sim.plan.brokers) } else { asked };
         let is_coordinator = note_states(sim, broker);
-        under_way.spawn(random_failure(broker, &mut chance).inject(Arc::clone(sim), lasts));
+        active_faults.spawn(random_failure(broker, &mut rng).inject(Arc::clone(sim), lasts));
         if is_coordinator
-            && chance.one_in(6)
+            && rng.one_in(6)
             && let Ok(broker) =
                 timeout_at(Instant::now() + secs(2), next_coordinator(sim, TRANSACTIONS_TOPIC, broker)).await
         {
             sim.visit("transactions: the coordinator failed while loading");
-            under_way.spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
+            active_faults.spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
         }
         sleep(lasts).await;
     }
-    while under_way.join_next().await.is_some() {}
+    while active_faults.join_next().await.is_some() {}
 }
 
 /// Lets the broker handle the request, and breaks the connections before a processor has the response.

@@ -104,7 +104,7 @@ pub(crate) fn has_ended(sim: &Sim) -> bool {
 /// Waits until the programs have done all their work. Returns false when they should have done it.
 pub(crate) async fn wait_for_end(sim: &Sim) -> bool {
     let Some(plan) = &sim.plan.transactions else { return true };
-    sim.history().transactions.rules = plan.rules(&sim.plan.swarm);
+    sim.history().transactions.rules = plan.rules(&sim.plan.choices);
     let mut until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
     if sim.plan.partitions_max > sim.plan.partitions {
         // Only a routine refresh shows new partitions to the leader of a classic group.

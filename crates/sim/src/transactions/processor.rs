@@ -33,7 +33,7 @@ pub(super) async fn process(program: Arc<Program>) -> Result<()> {
 
 /// Whether a processor uses no `TransactSession`.
 pub(super) fn sends_offsets_by_hand(sim: &Sim, plan: &ProgramPlan) -> bool {
-    sim.plan.swarm.has(&format!("{}-offsets-by-hand", plan.name), 25)
+    sim.plan.choices.has(&format!("{}-offsets-by-hand", plan.name), 25)
 }
 
 async fn run_session(program: &Arc<Program>, session: &mut TransactSession) -> Result<()> {
@@ -101,7 +101,7 @@ async fn handle_batch(
             }
             Some(Err(error)) => program.tolerate(error).await?,
         }
-        if program.is_stopping() || program.chance().one_in(2) {
+        if program.is_stopping() || program.rng().one_in(2) {
             return Ok(());
         }
     }

@@ -33,11 +33,10 @@ pub(super) async fn read(program: Arc<Program>) -> Result<()> {
         if program.sim.phase() > Phase::Running || Instant::now() < seek_at || !program.has("reads-again") {
             continue;
         }
-        seek_at = Instant::now() + program.chance().time(ms(1), ms(700));
+        seek_at = Instant::now() + program.rng().time(ms(1), ms(700));
         for (partition @ (topic, id), pass) in &mut passes {
             let (reached, _) = program.sim.history().transactions.passes[*pass].reached;
-            let from =
-                if program.chance().one_in(3) { program.chance().below(reached.unsigned_abs()) } else { 0 };
+            let from = if program.rng().one_in(3) { program.rng().below(reached.unsigned_abs()) } else { 0 };
             let start = if from == 0 { StartAt::Beginning } else { StartAt::Offset(from.cast_signed()) };
             consumer.control().seek(&TopicPartition::new(*topic, *id), start)?;
             *pass = begin_pass(&program, *partition, from.cast_signed());

@@ -124,10 +124,9 @@ impl<'a> Attempt<'a> {
     fn content(self, id: RecordId) -> (Option<String>, String) {
         let program = self.program;
         let size =
-            if program.does("records-fail", 60) { OWN_BATCH_BYTES_MAX } else { program.chance().index(40) };
+            if program.does("records-fail", 60) { OWN_BATCH_BYTES_MAX } else { program.rng().index(40) };
         let needs_key = program.sim.plan.transactions.as_ref().is_some_and(TransactionPlan::is_compacted);
-        let has_key =
-            if needs_key { !program.does("records-fail", 60) } else { program.chance().percent(60) };
+        let has_key = if needs_key { !program.does("records-fail", 60) } else { program.rng().percent(60) };
         (has_key.then(|| format!("key-{}", id.number % 23)), format!("{id}{}", "x".repeat(size)))
     }
 }

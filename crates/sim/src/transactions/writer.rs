@@ -106,7 +106,7 @@ async fn write_entries<'a>(
 ) -> (Attempt<'a>, Result<()>) {
     let attempt = Attempt::begin(program);
     let send_to = |topic| async move {
-        let count = program.chance().below(4);
+        let count = program.rng().below(4);
         for _ in 0..count {
             attempt.send(Sink::Transaction(transaction), topic, None).await?;
         }
@@ -147,7 +147,7 @@ async fn process_poll<'a>(
 /// Aborts with a call, or by dropping the transaction.
 async fn abort(program: &Program, mut transaction: Transaction<'_>, attempt: Attempt<'_>) -> Result<()> {
     attempt.note_result(false);
-    if program.chance().one_in(2) {
+    if program.rng().one_in(2) {
         return Ok(());
     }
     match program.call("abort", program.plan.max_block(), transaction.abort()).await {
@@ -196,7 +196,7 @@ async fn commit(
             }
             Some(Err(error)) => program.tolerate(error).await?,
         }
-        if program.is_stopping() || program.chance().one_in(2) {
+        if program.is_stopping() || program.rng().one_in(2) {
             program.sim.visit("transactions: one was dropped during its commit");
             return Ok(None);
         }

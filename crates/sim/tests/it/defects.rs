@@ -1,8 +1,8 @@
 //! Checks that the simulation finds intentional errors in the brokers.
 
 use milena_core::consumer::share::AcknowledgeType::{Accept, Release};
+use milena_sim::choices::Forced;
 use milena_sim::defect::Defect;
-use milena_sim::swarm::Forced;
 use milena_sim::{Options, run};
 
 /// The maximum number of seeds to try. Most errors are found by one of the first few.

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use milena_sim::choices::Forced;
 use milena_sim::plan::FaultKind;
-use milena_sim::swarm::Forced;
 use milena_sim::trace::TraceMode;
 use milena_sim::{Options, Report, run};
 

@@ -10,7 +10,7 @@ use milena_protocol::messages::ProduceRequest;
 use milena_protocol::records::BatchHeader;
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message};
 
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 /// Codes that Kafka does not have. Confluent's brokers send 5120.
 const UNKNOWN: [ErrorCode; 4] = [ErrorCode(5_120), ErrorCode(200), ErrorCode(-2), ErrorCode(i16::MAX)];
@@ -25,11 +25,11 @@ pub(super) enum Codes {
 
 impl Codes {
     /// Draws the code for a request that the broker does not get. `is_repeat` says that it may have done this work before.
-    pub(super) fn draw(self, api: ApiKey, is_repeat: bool, chance: &mut Chance) -> ErrorCode {
+    pub(super) fn draw(self, api: ApiKey, is_repeat: bool, rng: &mut SimRng) -> ErrorCode {
         loop {
-            let code = chance.pick(ErrorCode::ALL);
+            let code = rng.pick(ErrorCode::ALL);
             match self {
-                Self::Unknown => return chance.pick(&UNKNOWN),
+                Self::Unknown => return rng.pick(&UNKNOWN),
                 _ if is_false_success(api, code) => {}
                 Self::Any if !is_repeat => return code,
                 Self::Any | Self::Retriable if code.is_retriable() => return code,
@@ -54,7 +54,7 @@ fn is_false_success(api: ApiKey, code: ErrorCode) -> bool {
 }
 
 /// Draws a code that a broker can send after it has done the work.
-pub(super) fn unknown_result(api: ApiKey, chance: &mut Chance) -> ErrorCode {
+pub(super) fn unknown_result(api: ApiKey, rng: &mut SimRng) -> ErrorCode {
     let own = match api {
         ApiKey::Produce => [ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND, ErrorCode::NOT_LEADER_OR_FOLLOWER],
         ApiKey::Fetch
@@ -64,7 +64,7 @@ pub(super) fn unknown_result(api: ApiKey, chance: &mut Chance) -> ErrorCode {
         | ApiKey::ShareAcknowledge => [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NOT_LEADER_OR_FOLLOWER],
         _ => [ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::NOT_COORDINATOR],
     };
-    chance.pick(&[own[0], own[1], ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_SERVER_ERROR, UNKNOWN[0]])
+    rng.pick(&[own[0], own[1], ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_SERVER_ERROR, UNKNOWN[0]])
 }
 
 /// The producer id, its epoch, and the partition's number.

@@ -21,12 +21,12 @@ use tokio::time::sleep;
 use self::errors::{Codes, PassedWork};
 use self::stale_metadata::{Question, StaleMetadata};
 use self::versions::OlderVersions;
-use crate::chance::Chance;
+use crate::choices::spread;
 use crate::history::InjectedError;
 use crate::note;
 use crate::plan::Plan;
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
-use crate::swarm::spread;
 
 /// The longest delay of a request or a response, in milliseconds.
 const MAX_DELAY_MS: i64 = 12_000;
@@ -68,7 +68,7 @@ const RESPONSE_LIMIT: &str = "wire/response-limit";
 const STALE_METADATA: &str = "wire/stale-metadata";
 
 fn faults_of(plan: &Plan) -> impl Iterator<Item = (&'static str, Fault)> {
-    FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.swarm.has(name, 8))
+    FAULTS.into_iter().filter(|(name, _)| plan.has_faults && plan.choices.has(name, 8))
 }
 
 /// What happens to a response.
@@ -92,7 +92,7 @@ pub(super) struct Proxy {
     /// The size of a response above which the proxy closes the connection.
     response_limit: Option<usize>,
     versions: OlderVersions,
-    chance: Mutex<Chance>,
+    rng: Mutex<SimRng>,
     /// The share of each API's requests that get each fault, in percent.
     shares: Mutex<BTreeMap<(&'static str, ApiKey), u64>>,
     passed: Mutex<PassedWork>,
@@ -103,21 +103,21 @@ pub(super) struct Proxy {
 
 impl Proxy {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Arc<Self> {
-        let swarm = &sim.plan.swarm;
-        let is_stateful = swarm.choices().contains_key("stateful-members");
+        let choices = &sim.plan.choices;
+        let is_stateful = choices.enabled().contains_key("stateful-members");
         Arc::new(Self {
             sim: Arc::clone(sim),
             client,
             faults: faults_of(&sim.plan).collect(),
             size_limit: sim.plan.proxy_size_limit(),
-            response_limit: (sim.plan.has_faults && swarm.has(RESPONSE_LIMIT, 8))
-                .then(|| spread(&mut swarm.chance(RESPONSE_LIMIT), 1_000, 2 << 20) as usize),
+            response_limit: (sim.plan.has_faults && choices.has(RESPONSE_LIMIT, 8))
+                .then(|| spread(&mut choices.rng(RESPONSE_LIMIT), 1_000, 2 << 20) as usize),
             versions: OlderVersions::draw(&sim.plan),
-            chance: Mutex::new(swarm.chance(&format!("wire/{client}/{:?}", sim.now()))),
+            rng: Mutex::new(choices.rng(&format!("wire/{client}/{:?}", sim.now()))),
             shares: Mutex::default(),
             passed: Mutex::default(),
-            loses_joins: sim.plan.has_faults && swarm.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
-            stale_metadata: (sim.plan.has_faults && swarm.has(STALE_METADATA, 8)).then(Mutex::default),
+            loses_joins: sim.plan.has_faults && choices.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
+            stale_metadata: (sim.plan.has_faults && choices.has(STALE_METADATA, 8)).then(Mutex::default),
         })
     }
 
@@ -128,13 +128,13 @@ impl Proxy {
     /// Most APIs get no fault, so that the client gets far enough to use the other ones.
     fn fault_for(&self, api: ApiKey) -> Option<(&'static str, Fault)> {
         if self.loses_joins && api == ApiKey::JoinGroup && self.is_active() && self.has_assignment() {
-            return self.chance.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));
+            return self.rng.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));
         }
         self.faults.iter().copied().find(|(name, _)| {
             let draw =
-                || self.sim.plan.swarm.chance(&format!("{name}/{api:?}")).pick(&[0, 0, 0, 0, 3, 10, 10, 40]);
+                || self.sim.plan.choices.rng(&format!("{name}/{api:?}")).pick(&[0, 0, 0, 0, 3, 10, 10, 40]);
             let share = *self.shares.lock().entry((name, api)).or_insert_with(draw);
-            self.is_active() && self.chance.lock().percent(share)
+            self.is_active() && self.rng.lock().percent(share)
         })
     }
 
@@ -143,7 +143,7 @@ impl Proxy {
     }
 
     fn delay(&self) -> Duration {
-        Duration::from_millis(spread(&mut self.chance.lock(), 50, MAX_DELAY_MS).cast_unsigned())
+        Duration::from_millis(spread(&mut self.rng.lock(), 50, MAX_DELAY_MS).cast_unsigned())
     }
 
     /// Waits for the delay, or until the faults are healed.
@@ -221,7 +221,7 @@ impl ProxyConnection {
         {
             let question =
                 (head.client_id.as_deref().map(str::to_owned), frame.slice(frame.len() - body.remaining()..));
-            let old = stale.lock().replay(&question, head.correlation_id, &mut self.proxy.chance.lock());
+            let old = stale.lock().replay(&question, head.correlation_id, &mut self.proxy.rng.lock());
             if old.is_some() {
                 note!(sim.trace, "c{client} -> b{} Metadata gets an old response", self.broker);
                 sim.visit(STALE_METADATA);
@@ -254,7 +254,7 @@ impl ProxyConnection {
             match fault {
                 Fault::Refused(codes) => {
                     let is_repeat = self.proxy.passed.lock().contains(&work);
-                    let code = codes.draw(api, is_repeat, &mut self.proxy.chance.lock());
+                    let code = codes.draw(api, is_repeat, &mut self.proxy.rng.lock());
                     if replace(code).is_some() {
                         // A harmless request keeps the response's place in the order.
                         let harmless =
@@ -263,7 +263,7 @@ impl ProxyConnection {
                     }
                 }
                 Fault::UnknownResult => {
-                    _ = replace(errors::unknown_result(api, &mut self.proxy.chance.lock()));
+                    _ = replace(errors::unknown_result(api, &mut self.proxy.rng.lock()));
                 }
                 Fault::LateRequest => {
                     let delay = self.proxy.delay();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::chance::Chance;
+use crate::rng::SimRng;
 
 /// The longest series of old responses. A client believes five in a row (metadata_64).
 const SERIES_MAX: u64 = 3;
@@ -39,11 +39,11 @@ impl StaleMetadata {
     }
 
     /// Returns the old response that the request with this correlation id gets, or `None` if it gets the true one.
-    pub(super) fn replay(&mut self, question: &Question, id: i32, chance: &mut Chance) -> Option<Bytes> {
+    pub(super) fn replay(&mut self, question: &Question, id: i32, rng: &mut SimRng) -> Option<Bytes> {
         let old = self.first_responses.get(question)?;
         if self.remaining == 0 {
             self.is_stale = !self.is_stale;
-            self.remaining = chance.range(1, if self.is_stale { SERIES_MAX } else { TRUE_SERIES_MAX });
+            self.remaining = rng.range(1, if self.is_stale { SERIES_MAX } else { TRUE_SERIES_MAX });
         }
         self.remaining -= u64::from(self.is_stale);
         self.is_stale.then(|| [&id.to_be_bytes(), &old[4..]].concat().into())

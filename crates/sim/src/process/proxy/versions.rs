@@ -44,12 +44,12 @@ pub(super) struct OlderVersions {
 
 impl OlderVersions {
     pub(super) fn draw(plan: &Plan) -> Self {
-        let swarm = &plan.swarm;
-        let is_on = plan.has_faults && swarm.has("versions", 12);
+        let choices = &plan.choices;
+        let is_on = plan.has_faults && choices.has("versions", 12);
         let limits =
-            OLDEST.into_iter().filter(|(api, _)| is_on && swarm.has(&format!("versions/{api:?}"), 35));
-        let limits = limits.map(|(api, oldest)| (api, (oldest, swarm.chance(api.name()).number())));
-        Self { limits: limits.collect(), is_mixed: is_on && swarm.has("versions/mixed", 30) }
+            OLDEST.into_iter().filter(|(api, _)| is_on && choices.has(&format!("versions/{api:?}"), 35));
+        let limits = limits.map(|(api, oldest)| (api, (oldest, choices.rng(api.name()).number())));
+        Self { limits: limits.collect(), is_mixed: is_on && choices.has("versions/mixed", 30) }
     }
 
     pub(super) fn apply_to(&self, broker: i32) -> bool {

@@ -6,12 +6,12 @@ use crate::history::{FirstInit, History};
 use crate::sim::Sim;
 
 /// The place of a request in `History::instances`.
-pub(super) struct AskedInit {
+pub(super) struct PendingInit {
     instance: usize,
     index: usize,
 }
 
-impl AskedInit {
+impl PendingInit {
     /// Returns None unless the request fences the earlier producers of a transactional.id.
     pub(super) fn new(sim: &Sim, client_id: Option<&str>, request: &InitProducerIdRequest) -> Option<Self> {
         request.transactional_id.as_ref()?;

@@ -13,7 +13,7 @@ use milena_protocol::records::RecordBatches;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::MAX_INFLATED;
-use super::grouped::GroupWitness;
+use super::grouped::GroupObserver;
 use crate::history::{Partition, Refused, Step, Watermark, record_hash};
 use crate::plan::TOPIC;
 
@@ -22,14 +22,14 @@ type FetchedPartition = (Uuid, String, i32);
 
 /// The last request for a partition.
 #[derive(Clone, Copy)]
-struct AskedPartition {
+struct RequestedPartition {
     offset: i64,
     leader_epoch: i32,
 }
 
 /// A fetch request without a response yet.
-pub(super) struct AskedFetch {
-    partitions: BTreeMap<FetchedPartition, AskedPartition>,
+pub(super) struct PendingFetch {
+    partitions: BTreeMap<FetchedPartition, RequestedPartition>,
     is_read_committed: bool,
     /// The number of responses before the request was sent.
     responses_before: u64,
@@ -44,9 +44,9 @@ pub(super) struct Source {
 
 /// Observes the fetches of a consumer.
 #[derive(Default)]
-pub(super) struct FetchWitness {
+pub(super) struct FetchObserver {
     /// The partitions in each session of each broker.
-    sessions: BTreeMap<(i32, i32), BTreeMap<FetchedPartition, AskedPartition>>,
+    sessions: BTreeMap<(i32, i32), BTreeMap<FetchedPartition, RequestedPartition>>,
     responses: u64,
     /// For each partition: the number of the last response, and its connection.
     last: BTreeMap<FetchedPartition, (u64, ConnectionId)>,
@@ -56,14 +56,14 @@ pub(super) struct FetchWitness {
     process_number: Option<u32>,
 }
 
-impl FetchWitness {
-    pub(super) fn note_request(&self, broker: i32, request: &FetchRequest) -> AskedFetch {
+impl FetchObserver {
+    pub(super) fn note_request(&self, broker: i32, request: &FetchRequest) -> PendingFetch {
         let session = self.sessions.get(&(broker, request.session_id));
         let mut partitions = session.filter(|_| request.session_epoch > 0).cloned().unwrap_or_default();
         for topic in &request.topics {
             for data in &topic.partitions {
                 let asked =
-                    AskedPartition { offset: data.fetch_offset, leader_epoch: data.current_leader_epoch };
+                    RequestedPartition { offset: data.fetch_offset, leader_epoch: data.current_leader_epoch };
                 partitions.insert((topic.topic_id, topic.topic.clone(), data.partition), asked);
             }
         }
@@ -72,7 +72,7 @@ impl FetchWitness {
                 partitions.remove(&(topic.topic_id, topic.topic.clone(), *partition));
             }
         }
-        AskedFetch {
+        PendingFetch {
             partitions,
             is_read_committed: request.isolation_level == 1,
             responses_before: self.responses,
@@ -81,14 +81,14 @@ impl FetchWitness {
 
     pub(super) fn note_response(
         &mut self,
-        mut witness: GroupWitness<'_>,
+        mut wire_observer: GroupObserver<'_>,
         source: Source,
-        asked: AskedFetch,
+        asked: PendingFetch,
         response: FetchResponse,
     ) {
         self.responses += 1;
         for topic in response.responses {
-            let name = witness.topic(&topic.topic, topic.topic_id);
+            let name = wire_observer.topic(&topic.topic, topic.topic_id);
             for data in topic.partitions {
                 let key = (topic.topic_id, topic.topic.clone(), data.partition_index);
                 let Some(known) = asked.partitions.get(&key) else { continue };
@@ -97,15 +97,19 @@ impl FetchWitness {
                 let is_overtaken = last.is_some_and(|(number, connection)| {
                     connection != source.connection && number > asked.responses_before
                 });
-                if !is_overtaken && witness.history.archive.topic_ids(TOPIC).any(|id| id == topic.topic_id) {
-                    self.note_watermark(&mut witness, source.broker, topic.topic_id, *known, &data);
+                if !is_overtaken
+                    && wire_observer.history.archive.topic_ids(TOPIC).any(|id| id == topic.topic_id)
+                {
+                    self.note_watermark(&mut wire_observer, source.broker, topic.topic_id, *known, &data);
                 }
                 let partition = (name, data.partition_index);
                 match data.error_code {
                     ErrorCode::NONE => {
-                        asked.note_records(&mut witness, partition, topic.topic_id, known.offset, data);
+                        asked.note_records(&mut wire_observer, partition, topic.topic_id, known.offset, data);
                     }
-                    ErrorCode::OFFSET_OUT_OF_RANGE => witness.push(partition, Step::OutOfRange(known.offset)),
+                    ErrorCode::OFFSET_OUT_OF_RANGE => {
+                        wire_observer.push(partition, Step::OutOfRange(known.offset));
+                    }
                     _ => {}
                 }
             }
@@ -117,19 +121,19 @@ impl FetchWitness {
 
     fn note_watermark(
         &mut self,
-        witness: &mut GroupWitness<'_>,
+        wire_observer: &mut GroupObserver<'_>,
         broker: i32,
         topic_id: Uuid,
-        asked: AskedPartition,
+        asked: RequestedPartition,
         data: &PartitionData,
     ) {
-        let (at, partition, AskedPartition { offset, leader_epoch }) =
-            (witness.sim.now(), data.partition_index, asked);
+        let (at, partition, RequestedPartition { offset, leader_epoch }) =
+            (wire_observer.sim.now(), data.partition_index, asked);
         let max_high_watermark = self.max_high_watermark.entry((topic_id, partition)).or_insert(-1);
         match data.error_code {
             ErrorCode::NONE => {
                 *max_high_watermark = data.high_watermark.max(*max_high_watermark);
-                let seen = witness.history.consumer_watermarks.entry(witness.client).or_default();
+                let seen = wire_observer.history.consumer_watermarks.entry(wire_observer.client).or_default();
                 let watermark = Watermark {
                     at,
                     broker,
@@ -142,7 +146,7 @@ impl FetchWitness {
                 seen.push(watermark);
             }
             ErrorCode::OFFSET_OUT_OF_RANGE if offset <= *max_high_watermark => {
-                witness.history.refused.push(Refused {
+                wire_observer.history.refused.push(Refused {
                     at,
                     broker,
                     topic_id,
@@ -156,20 +160,20 @@ impl FetchWitness {
     }
 }
 
-impl AskedFetch {
+impl PendingFetch {
     /// Notes the records from the offset `next` on, and the offsets between them.
     fn note_records(
         &self,
-        witness: &mut GroupWitness<'_>,
+        wire_observer: &mut GroupObserver<'_>,
         partition: Partition,
         topic_id: Uuid,
         mut next: i64,
         data: PartitionData,
     ) {
-        let Some(consumer) = witness.consumer else { return };
-        let mut pass = |witness: &mut GroupWitness<'_>, end: i64, step: i64, is_hole| {
+        let Some(consumer) = wire_observer.consumer else { return };
+        let mut pass = |wire_observer: &mut GroupObserver<'_>, end: i64, step: i64, is_hole| {
             if next < end {
-                witness.push(partition, Step::Passed { topic_id, offsets: next..end, is_hole });
+                wire_observer.push(partition, Step::Passed { topic_id, offsets: next..end, is_hole });
             }
             next = next.max(end + step);
         };
@@ -180,21 +184,21 @@ impl AskedFetch {
             let is_optional =
                 batch.is_control() || self.is_read_committed && header.attributes.is_transactional();
             if is_optional {
-                pass(witness, header.base_offset, 0, true);
-                pass(witness, header.next_offset(), 0, false);
+                pass(wire_observer, header.base_offset, 0, true);
+                pass(wire_observer, header.next_offset(), 0, false);
             }
             for record in
                 batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !batch.is_control())
             {
-                pass(witness, record.offset, 1, true);
+                pass(wire_observer, record.offset, 1, true);
                 size += record.value.as_ref().map_or(0, Bytes::len);
                 let content = record_hash(&record.key, &record.value, record.headers.iter());
-                witness.history.consumers.consumers[consumer.0]
+                wire_observer.history.consumers.consumers[consumer.0]
                     .served
                     .insert((partition, record.offset, record.timestamp, content), topic_id);
             }
-            pass(witness, header.next_offset(), 0, true);
-            let largest = &mut witness.history.consumers.consumers[consumer.0].largest_batch;
+            pass(wire_observer, header.next_offset(), 0, true);
+            let largest = &mut wire_observer.history.consumers.consumers[consumer.0].largest_batch;
             *largest = size.max(*largest);
         }
     }

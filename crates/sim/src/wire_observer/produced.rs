@@ -15,7 +15,7 @@ use crate::history::{History, ProduceAttempt, RecordId};
 const NOTICE_TIME: Duration = Duration::from_millis(200);
 
 /// The records of a partition in a request, each with the index of this attempt.
-pub(super) struct Carried {
+pub(super) struct RequestRecords {
     /// A request has either the name or the id of its topic.
     topic: (String, Uuid),
     partition: i32,
@@ -29,7 +29,7 @@ pub(super) fn note_request(
     size: usize,
     at: Duration,
     history: &mut History,
-) -> Vec<Carried> {
+) -> Vec<RequestRecords> {
     let mut carried = Vec::new();
     if history.sent_by(client).next().is_none() {
         return carried;
@@ -57,7 +57,7 @@ pub(super) fn note_request(
             }
             count += records.len();
             largest_batch = largest_batch.max(if records.len() > 1 { bytes } else { 0 });
-            carried.push(Carried {
+            carried.push(RequestRecords {
                 topic: (topic.name.clone(), topic.topic_id),
                 partition: data.index,
                 records,
@@ -72,7 +72,11 @@ pub(super) fn note_request(
 }
 
 /// A process that was frozen must read its sockets before it sends new records (unhealthy_64).
-pub(super) fn check_closed_connection(carried: &[Carried], closed_at: Duration, history: &mut History) {
+pub(super) fn check_closed_connection(
+    carried: &[RequestRecords],
+    closed_at: Duration,
+    history: &mut History,
+) {
     let queued_at = |id| Some(history.sent.get(id)?.queued?.at);
     let mut records = carried.iter().flat_map(|one| &one.records).map(|(id, _)| id);
     if let Some(id) = records.find(|id| queued_at(id).is_some_and(|at| at > closed_at + NOTICE_TIME)) {
@@ -92,12 +96,12 @@ fn note_attempt(
 }
 
 pub(super) fn note_response(
-    carried: &[Carried],
+    carried: &[RequestRecords],
     response: &ProduceResponse,
     at: Duration,
     history: &mut History,
 ) {
-    for Carried { topic: (name, topic_id), partition, records } in carried {
+    for RequestRecords { topic: (name, topic_id), partition, records } in carried {
         let topics =
             response.responses.iter().filter(|topic| topic.name == *name && topic.topic_id == *topic_id);
         let mut outcomes = topics.flat_map(|topic| &topic.partition_responses);

@@ -1,4 +1,4 @@
-//! [`Chance`]: the random numbers of a run. They depend only on the seed.
+//! [`SimRng`]: the random numbers of a run. They depend only on the seed.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use rand::{Rng, RngExt, SeedableRng};
 
 /// A random number generator. Each part of a run has its own one, so that changes in one part do not affect the others.
 #[derive(Debug, Clone)]
-pub struct Chance(SmallRng);
+pub struct SimRng(SmallRng);
 
-impl Chance {
+impl SimRng {
     /// Creates a generator from a seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {

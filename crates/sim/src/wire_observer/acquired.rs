@@ -11,7 +11,7 @@ use super::MAX_INFLATED;
 use crate::history::{InputId, SentShareFetch, ShareHistory};
 use crate::sim::Sim;
 
-pub(super) struct AskedShareFetch {
+pub(super) struct PendingShareFetch {
     client: u32,
     at: Duration,
     /// Its index in `ShareHistory::fetches`.
@@ -20,7 +20,7 @@ pub(super) struct AskedShareFetch {
     led: Vec<((Uuid, i32), bool)>,
 }
 
-impl AskedShareFetch {
+impl PendingShareFetch {
     pub(super) fn new(sim: &Sim, client: u32, broker: i32, request: &ShareFetchRequest) -> Self {
         for topic in &request.topics {
             for data in &topic.partitions {

@@ -35,7 +35,7 @@ pub(super) enum PendingGroupRequest {
 }
 
 /// Records the frames of one client at one time.
-pub(super) struct GroupWitness<'a> {
+pub(super) struct GroupObserver<'a> {
     pub(super) sim: &'a Sim,
     pub(super) client: u32,
     /// None if the client is not one of the programs in `consumers`.
@@ -43,7 +43,7 @@ pub(super) struct GroupWitness<'a> {
     pub(super) history: &'a mut History,
 }
 
-impl GroupWitness<'_> {
+impl GroupObserver<'_> {
     /// Returns the name of a topic that a message has by its name or by its id.
     pub(super) fn topic(&mut self, name: &str, id: Uuid) -> &'static str {
         let side_ids = &mut self.history.consumers.side_topic_ids;

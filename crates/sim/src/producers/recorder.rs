@@ -1,4 +1,4 @@
-//! [`Ledger`]: writes the calls of a producer's program and their results into the history.
+//! [`ProducerRecorder`]: writes the calls of a producer's program and their results into the history.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,20 +7,20 @@ use milena::Result;
 use milena::producer::RecordMetadata;
 
 use crate::history::{Failure, Outcome, Overrun, ProducerHistory, Queued, RecordId, Sent};
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
 use crate::note;
 use crate::plan::ProducerPlan;
 use crate::sim::Sim;
 
 /// The access of a machine's tasks to the run.
 #[derive(Debug, Clone)]
-pub(super) struct Ledger {
+pub(super) struct ProducerRecorder {
     pub(super) sim: Arc<Sim>,
     pub(super) id: u32,
     pub(super) plan: Arc<ProducerPlan>,
 }
 
-impl Ledger {
+impl ProducerRecorder {
     pub(super) fn update_machine<T>(&self, update: impl FnOnce(&mut ProducerHistory) -> T) -> T {
         update(self.sim.history().producers.entry(self.id).or_default())
     }
@@ -42,7 +42,7 @@ impl Ledger {
 
     /// Notes the result of a delivery.
     pub(super) fn note_result(&self, record: RecordId, result: &Result<RecordMetadata>) {
-        let _uncharged = Charged::to_nobody();
+        let _uncharged = AccountGuard::to_nobody();
         let outcome = match result {
             Ok(placed) => Outcome::Acknowledged { partition: Some(placed.partition), offset: placed.offset },
             Err(error) => Outcome::Failed(Failure::from(error)),

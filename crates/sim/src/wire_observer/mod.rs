@@ -1,4 +1,4 @@
-//! [`Witness`]: reads the frames of a client, so that the checkers do not depend on the client's own code.
+//! [`WireObserver`]: reads the frames of a client, so that the checkers do not depend on the client's own code.
 //!
 //! It records what the client has produced, fetched, acquired and committed, and the assignments of a member.
 
@@ -22,38 +22,38 @@ use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, 
 
 use crate::history::{ConsumerId, History, TRANSACTIONS_TOPIC};
 use crate::sim::{Sim, Trigger};
-use acquired::AskedShareFetch;
-use fetched::{AskedFetch, FetchWitness};
-use grouped::{GroupWitness, PendingGroupRequest};
-use initialized::AskedInit;
-use produced::Carried;
+use acquired::PendingShareFetch;
+use fetched::{FetchObserver, PendingFetch};
+use grouped::{GroupObserver, PendingGroupRequest};
+use initialized::PendingInit;
+use produced::RequestRecords;
 
 /// The maximum size of a batch.
 const MAX_INFLATED: usize = 1 << 24;
 
 /// Reads the frames of a client and adds the results to the history.
-pub(crate) struct Witness {
+pub(crate) struct WireObserver {
     sim: Arc<Sim>,
     client: u32,
     /// The broker of each connection.
     brokers: BTreeMap<ConnectionId, i32>,
     /// Requests without a response, by connection and correlation id, with their versions and times.
-    asked: BTreeMap<(ConnectionId, i32), (i16, Duration, Asked)>,
-    fetches: FetchWitness,
+    asked: BTreeMap<(ConnectionId, i32), (i16, Duration, PendingRequest)>,
+    fetches: FetchObserver,
 }
 
-enum Asked {
-    Produce(Vec<Carried>),
-    Fetch(Option<ConsumerId>, AskedFetch),
-    ShareFetch(AskedShareFetch),
-    Init(AskedInit),
+enum PendingRequest {
+    Produce(Vec<RequestRecords>),
+    Fetch(Option<ConsumerId>, PendingFetch),
+    ShareFetch(PendingShareFetch),
+    Init(PendingInit),
     Transaction(ApiKey),
     Coordinator(Option<ConsumerId>, PendingGroupRequest),
 }
 
-impl Witness {
+impl WireObserver {
     pub(crate) fn new(sim: Arc<Sim>, client: u32) -> Self {
-        let fetches = FetchWitness::default();
+        let fetches = FetchObserver::default();
         Self { sim, client, brokers: BTreeMap::new(), asked: BTreeMap::new(), fetches }
     }
 
@@ -84,17 +84,22 @@ impl Witness {
                 if let Some(closed_at) = closed_at {
                     produced::check_closed_connection(&carried, closed_at, history);
                 }
-                Asked::Produce(carried)
+                PendingRequest::Produce(carried)
             }),
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version).ok().map(|request| {
-                Asked::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
+                PendingRequest::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
             }),
             Some(api @ ApiKey::ShareFetch) => {
                 let broker = self.broker(connection);
                 self.sim.trigger(Trigger::Request(api), broker);
                 let request = ShareFetchRequest::decode(&mut decoder, version).ok();
                 request.map(|request| {
-                    Asked::ShareFetch(AskedShareFetch::new(&self.sim, self.client, broker, &request))
+                    PendingRequest::ShareFetch(PendingShareFetch::new(
+                        &self.sim,
+                        self.client,
+                        broker,
+                        &request,
+                    ))
                 })
             }
             Some(api @ ApiKey::ShareAcknowledge) => {
@@ -108,20 +113,20 @@ impl Witness {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let request = InitProducerIdRequest::decode(&mut decoder, version).ok();
                 request
-                    .and_then(|request| AskedInit::new(&self.sim, head.client_id.as_deref(), &request))
-                    .map(Asked::Init)
+                    .and_then(|request| PendingInit::new(&self.sim, head.client_id.as_deref(), &request))
+                    .map(PendingRequest::Init)
             }
             Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
-                Some(Asked::Transaction(api))
+                Some(PendingRequest::Transaction(api))
             }
             Some(api) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
-                let witness = GroupWitness { sim: &self.sim, client: self.client, consumer, history };
-                witness
+                let wire_observer = GroupObserver { sim: &self.sim, client: self.client, consumer, history };
+                wire_observer
                     .note_request(api, version, &mut decoder)
-                    .map(|asked| Asked::Coordinator(consumer, asked))
+                    .map(|asked| PendingRequest::Coordinator(consumer, asked))
             }
             None => None,
         };
@@ -138,12 +143,12 @@ impl Witness {
         };
         let mut history = self.sim.history();
         match asked {
-            Asked::Coordinator(consumer, asked) => {
-                let witness =
-                    GroupWitness { sim: &self.sim, client: self.client, consumer, history: &mut history };
-                witness.note_response(asked, asked_at, version, frame);
+            PendingRequest::Coordinator(consumer, asked) => {
+                let wire_observer =
+                    GroupObserver { sim: &self.sim, client: self.client, consumer, history: &mut history };
+                wire_observer.note_response(asked, asked_at, version, frame);
             }
-            Asked::Produce(carried) => {
+            PendingRequest::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
                     produced::note_response(&carried, &response, self.sim.now(), &mut history);
                     // A leader that still takes itself for the coordinator verifies batches with its own, outdated state.
@@ -153,24 +158,28 @@ impl Witness {
                     }
                 }
             }
-            Asked::ShareFetch(asked) => {
+            PendingRequest::ShareFetch(asked) => {
                 if let Some(response) = decode(ApiKey::ShareFetch, version, frame) {
                     asked.note_response(&response, self.sim.now(), &mut history.share);
                 }
             }
-            Asked::Init(asked) => asked.note_response(&mut history),
-            Asked::Transaction(api) => {
+            PendingRequest::Init(asked) => asked.note_response(&mut history),
+            PendingRequest::Transaction(api) => {
                 if let Some(code) = transaction_error(api, version, frame) {
                     self.note_refusal(*connection, code, &mut history);
                 }
             }
-            Asked::Fetch(consumer, asked) => {
+            PendingRequest::Fetch(consumer, asked) => {
                 if let Some(response) = decode::<FetchResponse>(ApiKey::Fetch, version, frame) {
                     let broker = self.brokers.get(connection).copied().unwrap_or(-1);
                     let source = fetched::Source { connection: *connection, broker };
-                    let witness =
-                        GroupWitness { sim: &self.sim, client: self.client, consumer, history: &mut history };
-                    self.fetches.note_response(witness, source, asked, response);
+                    let wire_observer = GroupObserver {
+                        sim: &self.sim,
+                        client: self.client,
+                        consumer,
+                        history: &mut history,
+                    };
+                    self.fetches.note_response(wire_observer, source, asked, response);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! [`Swarm`]: the features and settings that a seed turns on.
+//! [`SeedChoices`]: the features and settings that a seed turns on.
 //!
 //! Each seed has only some of the features (swarm testing, Groce et al. 2012), because one feature often hides the errors of another one.
 //! A choice depends only on the seed and on its name. So a new choice does not change the others, and each one can be turned off alone.
@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::chance::Chance;
-use crate::memory::Charged;
+use crate::memory::AccountGuard;
+use crate::rng::SimRng;
 
 /// The value of a feature that is on.
 const ON: &str = "on";
@@ -151,30 +151,30 @@ impl Forced {
 
 /// The choices of a seed. Clones share the list of the choices that were made.
 #[derive(Clone)]
-pub struct Swarm {
+pub struct SeedChoices {
     seed: u64,
     forced: Arc<Forced>,
     theme: &'static [&'static str],
     focus: Option<&'static FocusedWorld>,
-    choices: Arc<Mutex<BTreeMap<String, String>>>,
+    enabled: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
-impl Swarm {
+impl SeedChoices {
     /// Creates the choices of a seed.
     #[must_use]
     pub fn new(seed: u64, forced: Forced) -> Self {
-        let mut swarm =
-            Self { seed, forced: Arc::new(forced), theme: &[], focus: None, choices: Arc::default() };
+        let mut choices =
+            Self { seed, forced: Arc::new(forced), theme: &[], focus: None, enabled: Arc::default() };
         // A world that the caller has chosen must stay as it is.
         let is_chosen =
-            swarm.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
-        swarm.focus = [&FAILOVER_WORLD, &STALE_TOPIC_WORLD]
+            choices.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
+        choices.focus = [&FAILOVER_WORLD, &STALE_TOPIC_WORLD]
             .into_iter()
-            .find(|world| swarm.has(world.name, if is_chosen { 0 } else { world.percent }));
+            .find(|world| choices.has(world.name, if is_chosen { 0 } else { world.percent }));
         let names: Vec<_> = THEMES.iter().flat_map(|(name, _)| ["none", name]).collect();
-        let drawn = swarm.pick("theme", &names);
-        swarm.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
-        swarm
+        let drawn = choices.pick("theme", &names);
+        choices.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
+        choices
     }
 
     /// Whether one host dies, and nothing else is wrong.
@@ -209,16 +209,16 @@ impl Swarm {
 
     /// Returns a generator that depends only on the seed and on `name`.
     #[must_use]
-    pub fn chance(&self, name: &str) -> Chance {
+    pub fn rng(&self, name: &str) -> SimRng {
         self.stream("chance", name)
     }
 
     /// Each kind of draw has its own stream for a name. Otherwise a rare feature, which is on only if its first random number is small,
     /// would draw the share of its settings from that same small number, and always get the fewest of them.
-    fn stream(&self, kind: &str, name: &str) -> Chance {
+    fn stream(&self, kind: &str, name: &str) -> SimRng {
         let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         let bytes = kind.bytes().chain([0]).chain(name.bytes());
-        Chance::new(bytes.fold(Chance::new(self.seed).number(), hash))
+        SimRng::new(bytes.fold(SimRng::new(self.seed).number(), hash))
     }
 
     /// Whether a feature is on, as it is in `percent` % of the seeds.
@@ -255,22 +255,21 @@ impl Swarm {
 
     /// Draws some settings of a table. The name of each choice is `OWNER/SETTING`.
     #[must_use]
-    pub fn settings(&self, owner: &str, table: &[Setting]) -> Drawn {
+    pub fn settings(&self, owner: &str, table: &[Setting]) -> DrawnSettings {
         // Some seeds keep nearly all defaults, as most users do.
         let share = self.stream("share", owner).pick(&[25, 100, 100, 200]);
-        let mut drawn = Drawn::default();
+        let mut drawn = DrawnSettings::default();
         for setting in table {
             let name = format!("{owner}/{}", setting.name);
-            let mut chance = self.stream("setting", &name);
+            let mut rng = self.stream("setting", &name);
             // The tables with the far ends of ranges stay rare.
             let least = if setting.percent >= 10 { self.least_percent(&name) * 100 } else { 0 };
-            let is_drawn =
-                chance.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
+            let is_drawn = rng.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
             if !self.is_fixed(&name).unwrap_or(is_drawn) {
                 continue;
             }
             if let Some(value) =
-                self.forced.value(&name).map(str::to_owned).or_else(|| setting.draw(&mut chance))
+                self.forced.value(&name).map(str::to_owned).or_else(|| setting.draw(&mut rng))
             {
                 self.note(&name, &value);
                 drawn.set(setting.name, value);
@@ -281,19 +280,19 @@ impl Swarm {
 
     /// The choices that are on, with their values.
     #[must_use]
-    pub fn choices(&self) -> BTreeMap<String, String> {
-        self.choices.lock().clone()
+    pub fn enabled(&self) -> BTreeMap<String, String> {
+        self.enabled.lock().clone()
     }
 
     fn note(&self, name: &str, value: &str) {
-        let _uncharged = Charged::to_nobody();
-        self.choices.lock().insert(name.to_owned(), value.to_owned());
+        let _uncharged = AccountGuard::to_nobody();
+        self.enabled.lock().insert(name.to_owned(), value.to_owned());
     }
 }
 
-impl Debug for Swarm {
+impl Debug for SeedChoices {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.choices.lock().fmt(f)
+        self.enabled.lock().fmt(f)
     }
 }
 
@@ -352,24 +351,24 @@ impl Setting {
         self.name
     }
 
-    fn draw(&self, chance: &mut Chance) -> Option<String> {
+    fn draw(&self, rng: &mut SimRng) -> Option<String> {
         match self.values {
-            Values::OneOf(values) => Some(chance.pick(values).to_owned()),
-            Values::Range(low, high) => Some(spread(chance, low, high).to_string()),
+            Values::OneOf(values) => Some(rng.pick(values).to_owned()),
+            Values::Range(low, high) => Some(spread(rng, low, high).to_string()),
             Values::NotDrawn(_) => None,
         }
     }
 }
 
 /// Draws a number as [`Setting::range`] describes it.
-pub fn spread(chance: &mut Chance, low: i64, high: i64) -> i64 {
+pub fn spread(rng: &mut SimRng, low: i64, high: i64) -> i64 {
     let bits = |number: i64| u64::from(i64::BITS - number.max(0).leading_zeros());
-    match chance.below(10) {
+    match rng.below(10) {
         0 => low,
         1 => high,
         _ => {
-            let largest = (1_u64 << chance.range(bits(low), bits(high))) - 1;
-            let number = chance.range(largest.div_ceil(2), largest);
+            let largest = (1_u64 << rng.range(bits(low), bits(high))) - 1;
+            let number = rng.range(largest.div_ceil(2), largest);
             i64::try_from(number).unwrap_or(high).clamp(low, high)
         }
     }
@@ -377,9 +376,9 @@ pub fn spread(chance: &mut Chance, low: i64, high: i64) -> i64 {
 
 /// The drawn settings of a client, a broker or a topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Drawn(BTreeMap<&'static str, String>);
+pub struct DrawnSettings(BTreeMap<&'static str, String>);
 
-impl Drawn {
+impl DrawnSettings {
     /// The value of a setting, if it is set.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -438,7 +437,10 @@ mod tests {
     #[test]
     fn range_has_its_ends_and_all_magnitudes() {
         let draw = |seed| {
-            Swarm::new(seed, Forced::default()).settings("producer-0", TABLE).number("linger.ms").unwrap()
+            SeedChoices::new(seed, Forced::default())
+                .settings("producer-0", TABLE)
+                .number("linger.ms")
+                .unwrap()
         };
         let values: Vec<i64> = (0..300).map(draw).collect();
         for range in [0..1, 1..10, 10..100, 100..1_000, 1_000..5_000, 5_000..5_001] {
@@ -449,23 +451,23 @@ mod tests {
 
     #[test]
     fn listed_choices_give_the_same_world() {
-        let play = |swarm: &Swarm| {
-            (swarm.settings("producer", TABLE), swarm.has("a", 50), swarm.pick("b", &[1, 2, 3]))
+        let play = |choices: &SeedChoices| {
+            (choices.settings("producer", TABLE), choices.has("a", 50), choices.pick("b", &[1, 2, 3]))
         };
         for seed in 0..50 {
-            let (swarm, mut forced) = (Swarm::new(seed, Forced::default()), Forced::default());
-            let world = play(&swarm);
+            let (choices, mut forced) = (SeedChoices::new(seed, Forced::default()), Forced::default());
+            let world = play(&choices);
             forced.turn_off("*");
-            swarm.choices().iter().for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
-            assert_eq!(play(&Swarm::new(seed + 1, forced)), world);
+            choices.enabled().iter().for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
+            assert_eq!(play(&SeedChoices::new(seed + 1, forced)), world);
         }
     }
 
     #[test]
     fn rare_feature_gets_as_many_settings_as_any_other() {
-        let swarms = (0..4_000).map(|seed| Swarm::new(seed, Forced::default()));
-        let with_feature: Vec<_> = swarms.filter(|swarm| swarm.has("rare", 10)).collect();
-        let has_setting = |swarm: &&Swarm| swarm.settings("rare", TABLE).get("acks").is_some();
+        let all_choices = (0..4_000).map(|seed| SeedChoices::new(seed, Forced::default()));
+        let with_feature: Vec<_> = all_choices.filter(|choices| choices.has("rare", 10)).collect();
+        let has_setting = |choices: &&SeedChoices| choices.settings("rare", TABLE).get("acks").is_some();
         let percent = with_feature.iter().filter(has_setting).count() * 100 / with_feature.len();
         assert!((15..=28).contains(&percent), "{percent} % instead of about 21 %");
     }
