@@ -20,8 +20,8 @@ use crate::{data_dir, say};
 
 /// How often to check whether the command that runs the embedded broker still runs.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The file in the data directory with the content of [`Lent`].
-const LENT_FILE: &str = "milena-command";
+/// The file in the data directory with the content of [`TemporaryBroker`].
+const TEMPORARY_BROKER_FILE: &str = "milena-command";
 
 /// The cluster that a command uses.
 #[derive(Debug)]
@@ -30,12 +30,12 @@ pub(crate) struct Cluster {
     settings: SettingsFile,
     origin: Origin,
     /// The embedded broker, if this process runs it. This may change when the process that ran it has ended.
-    own: Own,
+    own: OwnBroker,
     /// The task that takes the broker over when the other command ends.
     successor: Option<JoinHandle<()>>,
 }
 
-type Own = Arc<Mutex<Option<Box<Broker>>>>;
+type OwnBroker = Arc<Mutex<Option<Box<Broker>>>>;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Origin {
@@ -56,7 +56,7 @@ impl Cluster {
                 bootstrap: list.to_owned(),
                 settings,
                 origin: Origin::Remote,
-                own: Own::default(),
+                own: OwnBroker::default(),
                 successor: None,
             }),
             None => Self::embedded(&global.data, settings).await,
@@ -106,10 +106,10 @@ impl Cluster {
                 successor: None,
             },
             StartedOrJoined::Joined(RunningBroker { pid, .. }) => {
-                let own = Own::default();
-                let succeed = succeed(dir.to_owned(), bootstrap.clone(), Arc::clone(&own));
+                let own = OwnBroker::default();
+                let take_over = take_over(dir.to_owned(), bootstrap.clone(), Arc::clone(&own));
                 let origin = Origin::Joined { dir: dir.to_owned(), pid };
-                Self { bootstrap, settings, origin, own, successor: Some(tokio::spawn(succeed)) }
+                Self { bootstrap, settings, origin, own, successor: Some(tokio::spawn(take_over)) }
             }
         })
     }
@@ -178,7 +178,7 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         config.listeners = vec![ListenerConfig::loopback(port)];
         Broker::start_or_join(config).await
     };
-    let found = match start(Lent::last(dir).map_or(0, |lent| lent.port)).await {
+    let found = match start(TemporaryBroker::last(dir).map_or(0, |temporary| temporary.port)).await {
         // The port is now used by another program.
         Err(BrokerError::Bind { .. }) => start(0).await,
         Err(error @ BrokerError::ForeignFile(_)) => return Err(data_dir::foreign_file_error(&error)),
@@ -191,44 +191,45 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         )
     })?;
     if let StartedOrJoined::Started(broker) = &found {
-        Lent { port: broker.address().port() }.write(dir);
+        TemporaryBroker { port: broker.address().port() }.write(dir);
     }
     Ok(found)
 }
 
 /// Describes a broker that a command runs only for its own duration. Stored in the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Lent {
+pub(crate) struct TemporaryBroker {
     /// The broker's port.
     port: u16,
 }
 
-impl Lent {
+impl TemporaryBroker {
     fn last(dir: &Path) -> Option<Self> {
-        let text = fs::read_to_string(dir.join(LENT_FILE)).ok()?;
+        let text = fs::read_to_string(dir.join(TEMPORARY_BROKER_FILE)).ok()?;
         Some(Self { port: text.trim().parse().ok()? })
     }
 
     /// Deletes the file, because a `milena broker` now serves the directory. Other commands must not take over from it.
     pub(crate) fn forget(dir: &Path) {
-        let _ = fs::remove_file(dir.join(LENT_FILE));
+        let _ = fs::remove_file(dir.join(TEMPORARY_BROKER_FILE));
     }
 
     /// Ignores errors: without the file, other commands do not take over the broker, but nothing else fails.
     fn write(self, dir: &Path) {
-        let _ = fs::write(dir.join(LENT_FILE), format!("{}\n", self.port));
+        let _ = fs::write(dir.join(TEMPORARY_BROKER_FILE), format!("{}\n", self.port));
     }
 }
 
 /// Waits for the end of the command that runs the broker, then starts a broker at the same address, so that clients find it again. It does
 /// not take over from a `milena broker`, which the user starts and stops.
-async fn succeed(dir: PathBuf, bootstrap: String, own: Own) {
+async fn take_over(dir: PathBuf, bootstrap: String, own: OwnBroker) {
     let port = bootstrap.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     loop {
         sleep(POLL_INTERVAL).await;
         // Compare the port, not the process: other commands may have started and ended since the last check.
-        let is_lent = || Lent::last(&dir).is_some_and(|lent| Some(lent.port) == port);
-        if !matches!(DataDirState::of(&dir), Ok(DataDirState::Free)) || !is_lent() {
+        let is_temporary =
+            || TemporaryBroker::last(&dir).is_some_and(|temporary| Some(temporary.port) == port);
+        if !matches!(DataDirState::of(&dir), Ok(DataDirState::Free)) || !is_temporary() {
             continue;
         }
         let mut own = own.lock().await;
@@ -254,11 +255,11 @@ mod tests {
     #[test]
     fn last_port_is_stored_in_the_data_directory() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(Lent::last(dir.path()), None);
-        let lent = Lent { port: 40_000 };
-        lent.write(dir.path());
-        assert_eq!(Lent::last(dir.path()), Some(lent));
-        Lent::forget(dir.path());
-        assert_eq!(Lent::last(dir.path()), None);
+        assert_eq!(TemporaryBroker::last(dir.path()), None);
+        let temporary = TemporaryBroker { port: 40_000 };
+        temporary.write(dir.path());
+        assert_eq!(TemporaryBroker::last(dir.path()), Some(temporary));
+        TemporaryBroker::forget(dir.path());
+        assert_eq!(TemporaryBroker::last(dir.path()), None);
     }
 }

@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::io::Write as _;
 
 use anyhow::{Context as _, Result};
-use milena_incident::{Audience, IncidentArgs, PageAudience, Stage, Summary, play};
+use milena_incident::{IncidentArgs, IncidentCluster, IncidentOutput, PageOutput, Summary, play};
 use milena_ui::IncidentProgress;
 
 use crate::args::Global;
@@ -15,13 +15,13 @@ use crate::{Outcome, in_one_line, say, usage_error};
 pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> Result<Outcome> {
     check(args)?;
     let stop = Stop::listen()?;
-    let mut stage = open_stage(global, args).await?;
+    let mut cluster = open_cluster(global, args).await?;
     let played = tokio::select! {
-        played = play_in_terminal(&mut stage, args) => played.map(|()| Outcome::Done),
+        played = play_in_terminal(&mut cluster, args) => played.map(|()| Outcome::Done),
         () = stop.asked(1) => Ok(Outcome::Interrupted),
     };
     let closed = tokio::select! {
-        closed = stage.close(say) => closed,
+        closed = cluster.close(say) => closed,
         () = stop.asked(2) => Ok(()),
     };
     played.and_then(|outcome| closed.map(|()| outcome))
@@ -31,9 +31,9 @@ pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> Result<Outcome>
 pub(crate) fn play_for_page(speed: u32, show: &dyn Fn(&IncidentProgress)) -> Result<String, String> {
     let played = tokio::runtime::Handle::current().block_on(async {
         let args = IncidentArgs::at_speed(speed)?;
-        let mut stage = Stage::embedded(&args).await?;
-        let played = play(&mut stage, &args, &mut PageAudience::new(args.duration, show)).await;
-        stage.close(say).await.and(played)
+        let mut cluster = IncidentCluster::embedded(&args).await?;
+        let played = play(&mut cluster, &args, &mut PageOutput::new(args.duration, show)).await;
+        cluster.close(say).await.and(played)
     });
     played.map_err(|error| in_one_line(&error))
 }
@@ -55,29 +55,30 @@ fn check(args: &IncidentArgs) -> Result<()> {
     Ok(())
 }
 
-async fn open_stage(global: &Global, args: &IncidentArgs) -> Result<Stage> {
+async fn open_cluster(global: &Global, args: &IncidentArgs) -> Result<IncidentCluster> {
     match (global.bootstrap(), &args.fault) {
         (Some(bootstrap), Some(fault)) => {
-            let admin = Stage::remote_admin(bootstrap).map_err(|error| usage_error(error.to_string()))?;
-            Stage::remote(admin, bootstrap, fault, args).await
+            let admin =
+                IncidentCluster::remote_admin(bootstrap).map_err(|error| usage_error(error.to_string()))?;
+            IncidentCluster::remote(admin, bootstrap, fault, args).await
         }
         (Some(_), None) => Err(usage_error(
             "-b needs --fault COMMAND, which stops the host of one of these brokers. (Without -b, the command starts \
              its own cluster.)",
         )),
         (None, Some(_)) => Err(usage_error("--fault needs the cluster that it affects: add -b")),
-        (None, None) => Stage::embedded(args).await,
+        (None, None) => IncidentCluster::embedded(args).await,
     }
 }
 
-async fn play_in_terminal(stage: &mut Stage, args: &IncidentArgs) -> Result<()> {
+async fn play_in_terminal(cluster: &mut IncidentCluster, args: &IncidentArgs) -> Result<()> {
     let mut out = Sink::stdout();
-    let svg = play(stage, args, &mut out).await?;
+    let svg = play(cluster, args, &mut out).await?;
     std::fs::write(&args.svg, svg).with_context(|| format!("cannot write {}", args.svg.display()))?;
     out.show_text(&format!("The plot is in {}\n", args.svg.display()))
 }
 
-impl Audience for Sink {
+impl IncidentOutput for Sink {
     /// If the output is closed, the run continues, because it still has to write the plot.
     fn show_text(&mut self, text: &str) -> Result<()> {
         self.print(|out| out.write_all(text.as_bytes()))?;

@@ -9,14 +9,14 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant as TokioInstant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout};
 
 use crate::args::IncidentArgs;
-use crate::audience::Audience;
+use crate::cluster::IncidentCluster;
 use crate::meter::Meter;
 use crate::new::NewProducer;
 use crate::old::OldProducer;
 use crate::old_producer::ProducerConfig;
+use crate::output::IncidentOutput;
 use crate::probe::{Probe, Seen, View};
 use crate::schedule::Schedule;
-use crate::stage::Stage;
 use crate::summary::{Refresh, Summary};
 use crate::time_line::Event;
 use crate::{plot, time_line};
@@ -35,11 +35,11 @@ const MAX_PRINTED_FAILURES: u32 = 5;
 /// # Errors
 /// The topic has no leaders, a producer cannot start, the fault command fails, or the audience returns an error.
 pub async fn play(
-    stage: &mut Stage,
+    cluster: &mut IncidentCluster,
     args: &IncidentArgs,
-    audience: &mut dyn Audience,
+    output: &mut dyn IncidentOutput,
 ) -> anyhow::Result<String> {
-    let bootstrap = stage.bootstrap();
+    let bootstrap = cluster.bootstrap();
     let mut list = ProducerConfig::default();
     list.set("metadata.broker.list", &bootstrap)?;
     let (seen, mut views) = mpsc::channel(QUEUE);
@@ -55,16 +55,16 @@ pub async fn play(
 
     let start = Instant::now();
     let schedule = Schedule::new(&args.topic, partitions, args.rate, start, args.duration);
-    let mut play = Play::new(args, start, before, audience);
-    play.print(&play.opening(&stage.describe(args)))?;
+    let mut play = IncidentRun::new(args, start, before, output);
+    play.print(&play.opening(&cluster.describe(args)))?;
     let old = OldProducer::start(old, schedule.clone(), Arc::clone(&play.old), sender.clone())?;
     let new = NewProducer::start(new, schedule.clone(), Arc::clone(&play.new), sender.clone());
-    play.until_the_end(stage, &sender, events, views).await?;
+    play.until_the_end(cluster, &sender, events, views).await?;
     drop(old);
     let summary = play.summary(&schedule);
     new.close().await;
 
-    play.audience.show_summary(&summary)?;
+    play.output.show_summary(&summary)?;
     Ok(plot::svg(&summary, args.duration, &play.subtitle()))
 }
 
@@ -85,10 +85,10 @@ async fn first_view(views: &mut mpsc::Receiver<Seen>, topic: &str) -> anyhow::Re
 }
 
 /// The state of a run.
-struct Play<'a> {
+struct IncidentRun<'a> {
     args: &'a IncidentArgs,
     start: Instant,
-    audience: &'a mut dyn Audience,
+    output: &'a mut dyn IncidentOutput,
     /// The topic before the fault.
     before: View,
     /// The broker ids by address.
@@ -102,13 +102,13 @@ struct Play<'a> {
     failures: BTreeMap<&'static str, u32>,
 }
 
-impl<'a> Play<'a> {
-    fn new(args: &'a IncidentArgs, start: Instant, before: View, audience: &'a mut dyn Audience) -> Self {
+impl<'a> IncidentRun<'a> {
+    fn new(args: &'a IncidentArgs, start: Instant, before: View, output: &'a mut dyn IncidentOutput) -> Self {
         let addresses = before.brokers.iter().map(|(id, address)| (address.clone(), *id)).collect();
         Self {
             args,
             start,
-            audience,
+            output,
             before,
             addresses,
             old: Arc::new(Meter::new(start)),
@@ -121,11 +121,11 @@ impl<'a> Play<'a> {
         }
     }
 
-    fn opening(&self, stage: &str) -> String {
+    fn opening(&self, cluster: &str) -> String {
         let IncidentArgs { rate, topic, duration, .. } = self.args;
         let partitions = self.before.leaders.len();
         let mut text = format!(
-            "On {stage}: both producers send {rate} records/s each to the {partitions} partitions of {topic}, acks=all, for \
+            "On {cluster}: both producers send {rate} records/s each to the {partitions} partitions of {topic}, acks=all, for \
              {duration:?}.\n"
         );
         if let Some(scale) = self.args.scale() {
@@ -147,13 +147,13 @@ impl<'a> Play<'a> {
     /// Prints events until the producers have stopped, and waits for the last results.
     async fn until_the_end(
         &mut self,
-        stage: &mut Stage,
+        cluster: &mut IncidentCluster,
         sender: &mpsc::Sender<Event>,
         mut events: mpsc::Receiver<Event>,
         mut views: mpsc::Receiver<Seen>,
     ) -> anyhow::Result<()> {
         let start = TokioInstant::from_std(self.start);
-        let interval = self.audience.waits_interval();
+        let interval = self.output.waits_interval();
         let mut ticks = interval_at(start + interval, interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let end = start + self.args.duration;
@@ -165,7 +165,7 @@ impl<'a> Play<'a> {
                 Some(seen) = views.recv() => self.on_view(&seen)?,
                 () = sleep_until(fault_at), if self.fault.is_none() => {
                     self.fault = Some(self.start.elapsed());
-                    let text = stage.strike(sender.clone())?;
+                    let text = cluster.inject_fault(sender.clone())?;
                     self.print(&time_line::line(self.start.elapsed(), &text))?;
                 }
                 _ = ticks.tick() => self.show_waits()?,
@@ -227,8 +227,8 @@ impl<'a> Play<'a> {
     fn show_waits(&mut self) -> anyhow::Result<()> {
         let now = self.start.elapsed();
         let (old, new) = (self.old.take_longest_wait(now), self.new.take_longest_wait(now));
-        self.audience.mark_times(self.fault, self.moved);
-        self.audience.show_waits(now, old, new)
+        self.output.mark_times(self.fault, self.moved);
+        self.output.show_waits(now, old, new)
     }
 
     fn summary(&self, schedule: &Schedule) -> Summary {
@@ -246,6 +246,6 @@ impl<'a> Play<'a> {
     }
 
     fn print(&mut self, text: &str) -> anyhow::Result<()> {
-        self.audience.show_text(text)
+        self.output.show_text(text)
     }
 }

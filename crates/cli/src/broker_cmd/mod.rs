@@ -17,7 +17,7 @@ use milena_protocol::ErrorCode;
 use self::metrics_page::MetricsPage;
 use self::setup::BrokerSetup;
 use crate::args::{BrokerArgs, Global, TopicSpec};
-use crate::cluster::Lent;
+use crate::cluster::TemporaryBroker;
 use crate::output::Sink;
 use crate::signals::Stop;
 use crate::{Outcome, data_dir, say, usage_error};
@@ -47,7 +47,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
     setup.report_ignored();
-    Lent::forget(&global.data);
+    TemporaryBroker::forget(&global.data);
     data_dir::mark_secured(&global.data, is_secured)?;
     let mut out = Sink::stdout();
     let bootstrap = broker.bootstrap();

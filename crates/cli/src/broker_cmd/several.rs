@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 
 use super::{BrokerSetup, MetricsPage, counts, port_error, topic_error, try_ports};
 use crate::args::{BrokerArgs, Global};
-use crate::cluster::Lent;
+use crate::cluster::TemporaryBroker;
 use crate::control::{ControlServer, Executor, serve_stdio};
 use crate::output::print;
 use crate::signals::Stop;
@@ -42,7 +42,7 @@ pub(super) async fn run(
     let control = if args.memory {
         None
     } else {
-        Lent::forget(dir);
+        TemporaryBroker::forget(dir);
         let started = ControlServer::start(dir, Arc::clone(&executor)).await;
         Some(started.with_context(|| format!("no control port for the cluster on {}", dir.display()))?)
     };

@@ -95,7 +95,7 @@ async fn send(
     let admin = transactions::admin(cluster, &settings)?;
     let producer = tokio::select! {
         producer = client::transactional_producer(cluster, &settings) => producer?,
-        () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::Halt::Interrupted))),
+        () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::StopReason::Interrupted))),
     };
     report_missing_topic(producer.metadata(), args.topic().to_owned());
     let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);

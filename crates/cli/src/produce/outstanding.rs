@@ -30,7 +30,7 @@ struct Sent<D> {
 
 /// The result of a delivery.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Settled<T> {
+pub(crate) struct FinishedDelivery<T> {
     pub(crate) outcome: T,
     /// The time from the call of `send` until the result was noticed.
     pub(crate) latency: Duration,
@@ -60,21 +60,22 @@ impl<D: Pending> Outstanding<D> {
     }
 
     /// Takes the oldest deliveries that have a result, without waiting.
-    pub(crate) fn harvest(&mut self, mut settle: impl FnMut(Settled<D::Output>)) {
+    pub(crate) fn harvest(&mut self, mut settle: impl FnMut(FinishedDelivery<D::Output>)) {
         let mut now = None;
         while let Some(sent) = self.queue.front_mut() {
             let Some(outcome) = sent.delivery.result() else { return };
             let now = *now.get_or_insert_with(Instant::now);
-            settle(Settled { outcome, latency: now - sent.at, line: sent.line, bytes: sent.bytes });
+            settle(FinishedDelivery { outcome, latency: now - sent.at, line: sent.line, bytes: sent.bytes });
             self.queue.pop_front();
         }
     }
 
     /// Waits for the oldest delivery. Never returns if there is none. Cancel-safe.
-    pub(crate) async fn next(&mut self) -> Settled<D::Output> {
+    pub(crate) async fn next(&mut self) -> FinishedDelivery<D::Output> {
         let Some(sent) = self.queue.front_mut() else { return std::future::pending().await };
         let outcome = (&mut sent.delivery).await;
-        let settled = Settled { outcome, latency: sent.at.elapsed(), line: sent.line, bytes: sent.bytes };
+        let settled =
+            FinishedDelivery { outcome, latency: sent.at.elapsed(), line: sent.line, bytes: sent.bytes };
         self.queue.pop_front();
         settled
     }

@@ -10,7 +10,7 @@ use milena::{Delivery, ErrorKind, Producer, Record};
 
 use super::encoder::RecordEncoder;
 use super::input_end::InputEnd;
-use super::outstanding::{Outstanding, Pending, Settled};
+use super::outstanding::{FinishedDelivery, Outstanding, Pending};
 use super::pace::Pace;
 use super::progress::{INTERVAL, Progress};
 use super::totals::records;
@@ -43,7 +43,7 @@ pub(super) struct Pipeline<'a> {
 }
 
 /// The reason why sending ended before the end of the input.
-pub(super) enum Halt {
+pub(super) enum StopReason {
     Interrupted,
     Failed(anyhow::Error),
 }
@@ -88,12 +88,14 @@ impl LineInput {
     }
 
     /// Returns the next chunk, and the number of lines to skip. Cancel-safe.
-    async fn next(&mut self) -> Result<Option<(Chunk, usize)>, Halt> {
+    async fn next(&mut self) -> Result<Option<(Chunk, usize)>, StopReason> {
         if self.rest.is_some() {
             return Ok(self.rest.take());
         }
         let chunk = self.chunks.next().await.transpose();
-        Ok(chunk.map_err(|error| Halt::Failed(anyhow!("{}: {error}", self.name)))?.map(|chunk| (chunk, 0)))
+        Ok(chunk
+            .map_err(|error| StopReason::Failed(anyhow!("{}: {error}", self.name)))?
+            .map(|chunk| (chunk, 0)))
     }
 }
 
@@ -127,17 +129,17 @@ impl<'a> Pipeline<'a> {
     pub(super) async fn run(mut self, producer: Producer, mut input: LineInput) -> End {
         let halt =
             self.send_lines(Destination::Producer(&producer), &mut input, LineLimits::default()).await.err();
-        let finished = self.finish(&producer, matches!(halt, Some(Halt::Interrupted))).await;
-        self.end(halt.or((!finished).then_some(Halt::Interrupted)))
+        let finished = self.finish(&producer, matches!(halt, Some(StopReason::Interrupted))).await;
+        self.end(halt.or((!finished).then_some(StopReason::Interrupted)))
     }
 
-    pub(super) fn end(mut self, halt: Option<Halt>) -> End {
+    pub(super) fn end(mut self, halt: Option<StopReason>) -> End {
         self.outstanding.harvest(|settled| settle(&mut self.totals, settled));
         self.progress.clear();
         let (interrupted, error) = match halt {
             None => (false, None),
-            Some(Halt::Interrupted) => (true, None),
-            Some(Halt::Failed(error)) => (false, Some(error)),
+            Some(StopReason::Interrupted) => (true, None),
+            Some(StopReason::Failed(error)) => (false, Some(error)),
         };
         End { totals: self.totals, commits: None, interrupted, error }
     }
@@ -148,7 +150,7 @@ impl<'a> Pipeline<'a> {
         to: Destination<'_>,
         input: &mut LineInput,
         limits: LineLimits,
-    ) -> Result<u64, Halt> {
+    ) -> Result<u64, StopReason> {
         let (mut sent, mut due) = (0, None);
         while let Some((chunk, skipped)) = self.next_chunk(to, input, due).await? {
             for (index, (number, line)) in chunk.lines().enumerate().skip(skipped) {
@@ -182,11 +184,11 @@ impl<'a> Pipeline<'a> {
         to: Destination<'_>,
         input: &mut LineInput,
         due: Option<Instant>,
-    ) -> Result<Option<(Chunk, usize)>, Halt> {
+    ) -> Result<Option<(Chunk, usize)>, StopReason> {
         let next = loop {
             tokio::select! {
                 biased;
-                () = self.stop.asked(1) => return Err(Halt::Interrupted),
+                () = self.stop.asked(1) => return Err(StopReason::Interrupted),
                 next = input.next() => break next?,
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => return Ok(None),
                 settled = self.outstanding.next() => settle(&mut self.totals, settled),
@@ -199,7 +201,7 @@ impl<'a> Pipeline<'a> {
         {
             let decides_a_write = next.is_some() || matches!(to, Destination::Transaction(_));
             if end.wait_for_signal(&self.stop, decides_a_write).await {
-                return Err(Halt::Interrupted);
+                return Err(StopReason::Interrupted);
             }
         }
         Ok(next)
@@ -211,7 +213,7 @@ impl<'a> Pipeline<'a> {
         number: u64,
         line: &[u8],
         name: &str,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), StopReason> {
         let parsed = match self.format.parse(line) {
             Ok(parsed) => parsed,
             // Only this line is invalid. Continue with the next one.
@@ -219,12 +221,12 @@ impl<'a> Pipeline<'a> {
                 self.totals.failed(number, error);
                 return Ok(());
             }
-            Err(error) => return Err(Halt::Failed(anyhow!("{name}:{number}: {error}"))),
+            Err(error) => return Err(StopReason::Failed(anyhow!("{name}:{number}: {error}"))),
         };
         let (key, value) = self
             .encoder
             .encode(&parsed)
-            .map_err(|error| Halt::Failed(anyhow!("{name}:{number}: {error}")))?;
+            .map_err(|error| StopReason::Failed(anyhow!("{name}:{number}: {error}")))?;
         let own = parsed.headers.iter();
         let own = own.map(|header| Header { key: &header.key, value: header.value.as_deref() });
         let headers: Vec<_> = own.chain(self.headers.iter().copied()).collect();
@@ -247,7 +249,7 @@ impl<'a> Pipeline<'a> {
         let sent = tokio::select! {
             biased;
             sent = to.send(record) => sent,
-            () = self.stop.asked(1) => return Err(Halt::Interrupted),
+            () = self.stop.asked(1) => return Err(StopReason::Interrupted),
         };
         match sent {
             Ok(delivery) => self.outstanding.push(delivery, at, number, bytes),
@@ -263,15 +265,15 @@ impl<'a> Pipeline<'a> {
             }
             Err(error) if error.kind() == ErrorKind::UnknownPartition && self.partition.is_none() => {
                 let hint = "create the topic with as many partitions as the records come from, or let their keys decide with `-p any`";
-                return Err(Halt::Failed(anyhow!("{name}:{number}: {error}; {hint}")));
+                return Err(StopReason::Failed(anyhow!("{name}:{number}: {error}; {hint}")));
             }
-            Err(error) => return Err(Halt::Failed(anyhow!(error).context(format!("{name}:{number}")))),
+            Err(error) => return Err(StopReason::Failed(anyhow!(error).context(format!("{name}:{number}")))),
         }
         Ok(())
     }
 
     /// Waits until the next record is due.
-    async fn wait_for_pace(&mut self) -> Result<(), Halt> {
+    async fn wait_for_pace(&mut self) -> Result<(), StopReason> {
         let stop = self.stop.clone();
         let Some(pace) = &mut self.pace else { return Ok(()) };
         let due = pace.due();
@@ -284,7 +286,7 @@ impl<'a> Pipeline<'a> {
         loop {
             tokio::select! {
                 biased;
-                () = stop.asked(1) => return Err(Halt::Interrupted),
+                () = stop.asked(1) => return Err(StopReason::Interrupted),
                 () = &mut wait => return Ok(()),
                 settled = self.outstanding.next() => settle(&mut self.totals, settled),
                 () = tokio::time::sleep(INTERVAL) => {}
@@ -294,12 +296,12 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Waits until fewer records are outstanding.
-    async fn wait_for_room(&mut self) -> Result<(), Halt> {
+    async fn wait_for_room(&mut self) -> Result<(), StopReason> {
         let stop = self.stop.clone();
         while self.outstanding.is_full() {
             tokio::select! {
                 biased;
-                () = stop.asked(1) => return Err(Halt::Interrupted),
+                () = stop.asked(1) => return Err(StopReason::Interrupted),
                 settled = self.outstanding.next() => settle(&mut self.totals, settled),
                 () = tokio::time::sleep(INTERVAL) => {}
             }
@@ -385,7 +387,7 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn settle(totals: &mut Totals, settled: Settled<milena::Result<RecordMetadata>>) {
+fn settle(totals: &mut Totals, settled: FinishedDelivery<milena::Result<RecordMetadata>>) {
     match settled.outcome {
         Ok(placed) => totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency),
         Err(error) if error.maybe_written() => {

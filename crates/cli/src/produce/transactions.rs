@@ -7,7 +7,7 @@ use milena::properties::{ClientKind, clients_of};
 use milena::{Admin, TransactionalProducer};
 
 use super::End;
-use super::pipeline::{Destination, FLUSH_LIMIT, Halt, LineInput, LineLimits, Pipeline};
+use super::pipeline::{Destination, FLUSH_LIMIT, LineInput, LineLimits, Pipeline, StopReason};
 use super::totals::records;
 use crate::client::{self, Scope};
 use crate::cluster::Cluster;
@@ -67,8 +67,8 @@ impl Pipeline<'_> {
         input: &mut LineInput,
         limits: LineLimits,
         commits: &mut CommitTotals,
-    ) -> Result<(), Halt> {
-        let failed = |error: milena::Error| Halt::Failed(anyhow!(error));
+    ) -> Result<(), StopReason> {
+        let failed = |error: milena::Error| StopReason::Failed(anyhow!(error));
         loop {
             let mut transaction = producer.begin().await.map_err(failed)?;
             let lines = self.send_lines(Destination::Transaction(&transaction), input, limits).await?;
@@ -80,7 +80,7 @@ impl Pipeline<'_> {
                 biased;
                 result = transaction.commit() => result,
                 // The first Ctrl-C waits for the result.
-                () = self.stop.asked(2) => return Err(Halt::Interrupted),
+                () = self.stop.asked(2) => return Err(StopReason::Interrupted),
             };
             if result.as_ref().err().is_none_or(milena::Error::is_abortable) {
                 commits.in_doubt = 0;

@@ -1,4 +1,4 @@
-//! [`Audience`]: the receiver of a run's output, which is the terminal or the page of `milena ui`.
+//! [`IncidentOutput`]: the receiver of a run's output, which is the terminal or the page of `milena ui`.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::time_line;
 const CHART_POINTS: u32 = 200;
 
 /// Shows a run. All times are relative to its start.
-pub trait Audience {
+pub trait IncidentOutput {
     /// The interval between calls of [`show_waits`](Self::show_waits).
     fn waits_interval(&self) -> Duration {
         Duration::from_secs(1)
@@ -35,19 +35,19 @@ pub trait Audience {
 }
 
 /// Collects a run for the page of `milena ui`.
-pub struct PageAudience<'a> {
+pub struct PageOutput<'a> {
     progress: IncidentProgress,
     show: &'a dyn Fn(&IncidentProgress),
 }
 
-impl<'a> PageAudience<'a> {
+impl<'a> PageOutput<'a> {
     /// `show` receives the whole run so far, for each new point of the chart.
     pub fn new(duration: Duration, show: &'a dyn Fn(&IncidentProgress)) -> Self {
         Self { progress: IncidentProgress { duration_ms: millis(duration), ..Default::default() }, show }
     }
 }
 
-impl Audience for PageAudience<'_> {
+impl IncidentOutput for PageOutput<'_> {
     fn waits_interval(&self) -> Duration {
         Duration::from_secs_f64(self.progress.duration_ms / 1e3) / CHART_POINTS
     }

@@ -1,4 +1,4 @@
-//! [`Stage`]: the cluster for the incident, and the fault that stops a broker's host.
+//! [`IncidentCluster`]: the cluster for the incident, and the fault that stops a broker's host.
 
 use std::io;
 use std::process::{Child, Command, Stdio};
@@ -28,7 +28,7 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The cluster for the incident.
 #[derive(Debug)]
-pub struct Stage(Cluster);
+pub struct IncidentCluster(Cluster);
 
 #[derive(Debug)]
 enum Cluster {
@@ -51,15 +51,15 @@ struct Remote {
     admin: Admin,
     /// The topic, if this run has created it and must delete it.
     made_topic: Option<String>,
-    struck: bool,
+    has_injected_fault: bool,
     /// The process of the fault command while it runs.
-    striking: Running,
+    fault_command: Running,
 }
 
 /// The id of a running command, which is also the id of its process group.
 type Running = Arc<Mutex<Option<u32>>>;
 
-impl Stage {
+impl IncidentCluster {
     /// Starts three embedded brokers, and creates the topic.
     ///
     /// # Errors
@@ -92,8 +92,8 @@ impl Stage {
     /// The bootstrap servers for both producers.
     pub(crate) fn bootstrap(&self) -> String {
         match &self.0 {
-            Cluster::Embedded(stage) => stage.cluster.bootstrap(),
-            Cluster::Remote(stage) => stage.bootstrap.clone(),
+            Cluster::Embedded(embedded) => embedded.cluster.bootstrap(),
+            Cluster::Remote(cluster) => cluster.bootstrap.clone(),
         }
     }
 
@@ -104,7 +104,7 @@ impl Stage {
                 let session = args.scaled(SESSION_TIMEOUT);
                 format!("three embedded brokers, whose sessions end after {session:?}")
             }
-            Cluster::Remote(stage) => stage.bootstrap.clone(),
+            Cluster::Remote(cluster) => cluster.bootstrap.clone(),
         }
     }
 
@@ -113,16 +113,16 @@ impl Stage {
     ///
     /// # Errors
     /// No broker is running.
-    pub(crate) fn strike(&mut self, events: mpsc::Sender<Event>) -> anyhow::Result<String> {
+    pub(crate) fn inject_fault(&mut self, events: mpsc::Sender<Event>) -> anyhow::Result<String> {
         match &mut self.0 {
-            Cluster::Embedded(stage) => stage.strike(),
-            Cluster::Remote(stage) => {
-                stage.struck = true;
-                let (began, started) = (Instant::now(), start(&stage.fault));
+            Cluster::Embedded(cluster) => cluster.inject_fault(),
+            Cluster::Remote(cluster) => {
+                cluster.has_injected_fault = true;
+                let (began, started) = (Instant::now(), start(&cluster.fault));
                 // Store the process before the first `await`, so that `close` can always stop it.
-                *stage.striking.lock() = started.as_ref().ok().map(Child::id);
-                let running = stage.striking.clone();
-                let text = format!("FAULT: a host dies by `{}`", stage.fault);
+                *cluster.fault_command.lock() = started.as_ref().ok().map(Child::id);
+                let running = cluster.fault_command.clone();
+                let text = format!("FAULT: a host dies by `{}`", cluster.fault);
                 tokio::spawn(async move {
                     let outcome = match started {
                         Ok(command) => wait_for(command).await.map(|()| began.elapsed()),
@@ -146,11 +146,11 @@ impl Stage {
     pub async fn close(self, warn: fn(&str)) -> anyhow::Result<()> {
         match self.0 {
             // The embedded cluster needs no clean shutdown.
-            Cluster::Embedded(stage) => {
-                stage.admin.close().await;
+            Cluster::Embedded(cluster) => {
+                cluster.admin.close().await;
                 Ok(())
             }
-            Cluster::Remote(stage) => stage.close(warn).await,
+            Cluster::Remote(cluster) => cluster.close(warn).await,
         }
     }
 }
@@ -165,7 +165,7 @@ impl Embedded {
     }
 
     /// Selects a broker that is not the controller, so that the new leaders are elected as fast as possible.
-    fn strike(&mut self) -> anyhow::Result<String> {
+    fn inject_fault(&mut self) -> anyhow::Result<String> {
         let controller = self.cluster.controller();
         let ids = self.cluster.running();
         let id =
@@ -197,17 +197,17 @@ impl Remote {
             heal,
             admin,
             made_topic,
-            struck: false,
-            striking: Running::default(),
+            has_injected_fault: false,
+            fault_command: Running::default(),
         }))
     }
 
     async fn close(self, warn: fn(&str)) -> anyhow::Result<()> {
         // Stop the fault command first, so that it cannot cause the fault after the repair.
-        if let Some(leader) = self.striking.lock().take() {
+        if let Some(leader) = self.fault_command.lock().take() {
             end_process_group(leader);
         }
-        let healed = match self.heal.filter(|_| self.struck) {
+        let healed = match self.heal.filter(|_| self.has_injected_fault) {
             Some(command) => match start(&command) {
                 Ok(command) => wait_for(command).await,
                 Err(error) => Err(error),
