@@ -1,6 +1,6 @@
 //! The differential test: runs random scripts with librdkafka and with this package, and compares what a program can observe.
 //!
-//! docs/dev/differential.md explains the scripts and the commands. Start reading at [`Contest::judge`].
+//! docs/dev/differential.md explains the scripts and the commands. Start reading at [`ClientPair::judge`].
 
 #![allow(clippy::print_stdout, reason = "a command")]
 
@@ -69,23 +69,21 @@ fn main() -> Result<()> {
         None => ScriptRunner::build_librdkafka()?,
     };
     let candidate = if against_itself { reference.clone() } else { ScriptRunner::Package };
-    let contest = Contest { reference, candidate, jobs: jobs.get(), repeats };
+    let pair = ClientPair { reference, candidate, jobs: jobs.get(), repeats };
     match action {
         DifferentialAction::Seeds { first, count, with } => {
             let is_selected = |seed: &u64| generator::generate(*seed).join("\n").contains(&with);
-            contest.run_seeds(&Vec::from_iter((first..first + count).filter(is_selected)))
+            pair.run_seeds(&Vec::from_iter((first..first + count).filter(is_selected)))
         }
-        DifferentialAction::Shrink { file } => {
-            contest.shrink(Transcript::parse(&read_file(&file)?)?.script())
-        }
+        DifferentialAction::Shrink { file } => pair.shrink(Transcript::parse(&read_file(&file)?)?.script()),
         DifferentialAction::Record { files } => {
-            in_parallel(&files, contest.jobs, |file| contest.record(file)).map(drop)
+            in_parallel(&files, pair.jobs, |file| pair.record(file)).map(drop)
         }
     }
 }
 
 /// The two clients that are compared.
-struct Contest {
+struct ClientPair {
     reference: ScriptRunner,
     candidate: ScriptRunner,
     jobs: usize,
@@ -100,7 +98,7 @@ struct ScriptVerdict {
     depends_on_timing: bool,
 }
 
-impl Contest {
+impl ClientPair {
     /// Checks that the candidate does something that librdkafka can do.
     ///
     /// Where librdkafka has a race, each of its outcomes is acceptable, so it gets several runs. The candidate gets only one: a rare

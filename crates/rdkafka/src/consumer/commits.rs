@@ -7,7 +7,7 @@ use std::sync::Arc;
 use milena::consumer::OffsetAndMetadata;
 use milena::{TopicPartition, engines};
 use milena_core::consumer::group::{OffsetsByPartition, RecordOffsets};
-use milena_core::consumer::{CommitOccasion, RecordOrigin};
+use milena_core::consumer::{CommitTrigger, RecordOrigin};
 use tokio::task::JoinHandle;
 
 use super::assignment::Assignment;
@@ -45,7 +45,7 @@ impl ConsumerCore {
     /// Returns the stored offsets, also those that were committed before: the coordinator may have others by now.
     pub(super) fn stored_offsets(&self, assignment: &Assignment) -> KafkaResult<RecordOffsets> {
         let stored_of = |name: &TopicPartition| {
-            Some((name.clone(), self.group().stored_offset(name, CommitOccasion::Call)?))
+            Some((name.clone(), self.group().stored_offset(name, CommitTrigger::Call)?))
         };
         let stored = assignment.partitions.keys().filter_map(stored_of).collect();
         // Lost partitions have no stored offsets any more, which must not look like a successful commit.
@@ -75,7 +75,7 @@ impl ConsumerCore {
     pub(super) fn auto_commit(
         self: &Arc<Self>,
         assignment: &mut Assignment,
-        occasion: CommitOccasion,
+        occasion: CommitTrigger,
         is_included: impl Fn(&TopicPartition) -> bool,
     ) {
         if !self.commits_automatically {

@@ -9,7 +9,7 @@ use milena::consumer::{GroupControl, GroupMetadata};
 use milena::metadata::MetadataWatch;
 use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
-use milena_core::consumer::{CommitOccasion, Handling};
+use milena_core::consumer::{CommitTrigger, Handling};
 use parking_lot::Mutex;
 use regex_lite::Regex;
 use tokio::runtime::Handle;
@@ -75,7 +75,7 @@ impl ConsumerCore {
         }
         let (committer, checker) = (Arc::clone(&core), Arc::clone(&core));
         client.repeat(config.millis("auto.commit.interval.ms"), move || {
-            committer.auto_commit(&mut committer.assignment.lock(), CommitOccasion::Timer, |_| true);
+            committer.auto_commit(&mut committer.assignment.lock(), CommitTrigger::Timer, |_| true);
         });
         client.repeat(config.millis("max.poll.interval.ms") / 4, move || checker.check_polls());
         core.events.notifier.notify();
@@ -252,7 +252,7 @@ impl ConsumerCore {
             core.pause(name);
         }
         self.start_deferred_commits(assignment);
-        self.auto_commit(assignment, CommitOccasion::Unassignment, &is_removed);
+        self.auto_commit(assignment, CommitTrigger::Unassignment, &is_removed);
         assignment.partitions.retain(|name, _| !is_removed(name));
         let added = Vec::from_iter(added.offsets().filter(|(name, _)| name.partition >= 0));
         for &(name, start) in &added {

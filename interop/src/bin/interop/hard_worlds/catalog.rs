@@ -9,7 +9,7 @@ use super::world::Step::{
     AwaitBrokerFault, AwaitResults, Close, CloseConnections, Freeze, GrowTopicTo, Kill, MovePartitions,
     RecreateTopic, Resume, SetLink, SetTopicConfig, Sleep, StallHandler, Start, Trickle,
 };
-use super::world::{BrokerFault, Burst, Role, Step, Venue, World};
+use super::world::{BrokerFault, Burst, ClusterKind, Role, Step, World};
 
 /// The default of Java and Milena, but not of librdkafka.
 const IDEMPOTENT: &str = "enable.idempotence=true";
@@ -46,13 +46,17 @@ fn links() -> Vec<World> {
         world("25kB/s").link(uplink(25_000)).then(&[send(2000)]),
         world("200kB/s").link(uplink(200_000)).then(&[send(16_000)]),
         world("200kB/s-12-partitions")
-            .venue(Venue::ThreeBrokers)
+            .cluster_kind(ClusterKind::ThreeBrokers)
             .layout(12, 1)
             .link(uplink(200_000))
             .then(&[send(16_000)]),
         world("200kB/s-acks-0").producer("acks=0").link(uplink(200_000)).then(&[send(8000)]),
         world("turns-slow").link(Link { fast_bytes: 20_000_000, ..uplink(25_000) }).then(&[send(22_000)]),
-        world("link-changes").venue(Venue::ThreeBrokers).producer(IDEMPOTENT).layout(3, 1).then(&changes),
+        world("link-changes")
+            .cluster_kind(ClusterKind::ThreeBrokers)
+            .producer(IDEMPOTENT)
+            .layout(3, 1)
+            .then(&changes),
         world("10kB/s-300ms-gzip")
             .producer("enable.idempotence=true compression.type=gzip")
             .link(Link { uplink: Some(10_000), downlink: Some(10_000), ..distance(300) })
@@ -75,7 +79,9 @@ fn outages() -> Vec<World> {
         world("silent-link").then(&outage(Outage::Silent, 15)),
         world("silent-connections").then(&outage(Outage::OldConnectionsSilent, 15)),
         world("silent-connections-acks-1").producer("acks=1").then(&outage(Outage::OldConnectionsSilent, 10)),
-        world("silent-leader").venue(Venue::ThreeBrokers).then(&outage(Outage::FirstBrokerSilent, 15)),
+        world("silent-leader")
+            .cluster_kind(ClusterKind::ThreeBrokers)
+            .then(&outage(Outage::FirstBrokerSilent, 15)),
         world("lost-responses").then(&lost_responses().repeat(3)),
         world("refused-connections").then(&refused_connections(15)),
         world("outage-beyond-timeout")
@@ -83,7 +89,7 @@ fn outages() -> Vec<World> {
             .then(&outage(Outage::Silent, 20)),
         world("disconnects-200kB/s").link(uplink(200_000)).then(&[send(4000)]).then(&disconnects),
         world("moving-partitions")
-            .venue(Venue::ThreeBrokers)
+            .cluster_kind(ClusterKind::ThreeBrokers)
             .producer(IDEMPOTENT)
             .then(&moves)
             .then(&[Trickle(3)]),
@@ -106,7 +112,7 @@ fn limits() -> Vec<World> {
             .producer("milena.batch.max.bytes=90000")
             .link(closes_above(100_000))
             .then(&small_records),
-        world("broker-limit").venue(Venue::Strict).link(distance(20)).then(&small_records),
+        world("broker-limit").cluster_kind(ClusterKind::Strict).link(distance(20)).then(&small_records),
         world("topic-limit").topic(SMALL_TOPIC).then(&[send(10_000)]),
         world("topic-limit-acks-0").producer("acks=0").topic(SMALL_TOPIC).then(&[send(10_000)]),
         world("topic-limit-acks-1").producer("acks=1").topic(SMALL_TOPIC).then(&[send(10_000)]),
@@ -145,7 +151,7 @@ fn forgotten_producers() -> Vec<World> {
     let old_record = Step::Send(Burst { is_old: true, ..burst(1) });
     let idle = Sleep(seconds(5));
     vec![
-        world("expired-id").venue(Venue::Strict).topic("max.message.bytes=500000").then(&[
+        world("expired-id").cluster_kind(ClusterKind::Strict).topic("max.message.bytes=500000").then(&[
             send(1),
             AwaitResults,
             idle,
@@ -208,7 +214,7 @@ fn transactions() -> Vec<World> {
             Trickle(3),
         ]),
         world("outage-beyond-timeout").producer(short_timeout).then(&refused_connections(12)),
-        world("expired-id").venue(Venue::Strict).then(&[Sleep(seconds(12)), Trickle(3)]),
+        world("expired-id").cluster_kind(ClusterKind::Strict).then(&[Sleep(seconds(12)), Trickle(3)]),
     ]
 }
 
@@ -245,12 +251,9 @@ fn groups() -> Vec<World> {
         pair("lost-responses", MANUAL_COMMITS).then(&lost_responses().repeat(3)),
         pair("silent-link", "").then(&outage(Outage::Silent, 15)),
         pair("refused-connections-kip-848", KIP_848).then(&refused_connections(15)),
-        pair("topic-grows-and-moves", "metadata.max.age.ms=3000").venue(Venue::ThreeBrokers).then(&[
-            GrowTopicTo(6),
-            Trickle(5),
-            MovePartitions,
-            Trickle(5),
-        ]),
+        pair("topic-grows-and-moves", "metadata.max.age.ms=3000")
+            .cluster_kind(ClusterKind::ThreeBrokers)
+            .then(&[GrowTopicTo(6), Trickle(5), MovePartitions, Trickle(5)]),
     ]
 }
 
@@ -270,7 +273,7 @@ fn copies() -> Vec<World> {
 
 fn broker_faults() -> Vec<World> {
     let world = |role, name: &str, fault| {
-        let world = World::new(role, &format!("fault-{name}")).venue(Venue::Faulty(fault));
+        let world = World::new(role, &format!("fault-{name}")).cluster_kind(ClusterKind::Faulty(fault));
         world.layout(2, 3).topic("min.insync.replicas=2").then(&WARM_UP).then(&[AwaitBrokerFault, Trickle(3)])
     };
     vec![

@@ -1,4 +1,4 @@
-//! [`Contestant`]: the four clients, their settings, and the start of their programs.
+//! [`ClientKind`]: the four clients, their settings, and the start of their programs.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -16,7 +16,7 @@ use super::world::{Role, World, split_settings};
 const FILLER_BYTES: usize = 2 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Contestant {
+pub(super) enum ClientKind {
     Milena,
     Java,
     DropIn,
@@ -24,10 +24,10 @@ pub(super) enum Contestant {
 }
 
 /// Each of our clients, with the client that it is compared with.
-pub(super) const PAIRS: [[Contestant; 2]; 2] =
-    [[Contestant::Milena, Contestant::Java], [Contestant::DropIn, Contestant::Librdkafka]];
+pub(super) const PAIRS: [[ClientKind; 2]; 2] =
+    [[ClientKind::Milena, ClientKind::Java], [ClientKind::DropIn, ClientKind::Librdkafka]];
 
-impl Contestant {
+impl ClientKind {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Milena => "milena",
@@ -110,7 +110,7 @@ impl Launcher {
 
     pub(super) fn start(
         &self,
-        client: Contestant,
+        client: ClientKind,
         role: &str,
         topic: &str,
         settings: &[String],
@@ -119,12 +119,12 @@ impl Launcher {
         let mut arguments = vec![role, topic, &filler];
         arguments.extend(settings.iter().map(String::as_str));
         match client {
-            Contestant::Java => self.java.start(&arguments),
-            Contestant::Librdkafka => {
+            ClientKind::Java => self.java.start(&arguments),
+            ClientKind::Librdkafka => {
                 arguments.insert(0, "hard-worlds");
                 Client::Librdkafka.start(&arguments)?.context("cannot install librdkafka")
             }
-            Contestant::Milena | Contestant::DropIn => {
+            ClientKind::Milena | ClientKind::DropIn => {
                 let mut command = Command::new(std::env::current_exe()?);
                 command.args(["hard-worlds", "--program", client.name()]).args(arguments);
                 Program::start(command)
@@ -138,13 +138,13 @@ impl Launcher {
             format!("bootstrap.servers={bootstrap} metadata.max.age.ms=3000 {}", world.feeder_settings);
         let settings: Vec<_> =
             settings.split_whitespace().map(|setting| format!("producer.{setting}")).collect();
-        self.start(Contestant::Milena, "produce", topic, &settings)
+        self.start(ClientKind::Milena, "produce", topic, &settings)
     }
 
     /// Starts librdkafka, which prints the committed records of a topic.
     pub(super) fn start_reader(&self, topic: &str, bootstrap: &str) -> Result<Program> {
         let settings =
             ["producer", "consumer"].map(|client| format!("{client}.bootstrap.servers={bootstrap}"));
-        self.start(Contestant::Librdkafka, "read", topic, &settings)
+        self.start(ClientKind::Librdkafka, "read", topic, &settings)
     }
 }

@@ -13,7 +13,7 @@ use milena::{Admin, TopicPartition};
 use milena_interop::RealKafka;
 use tokio::runtime::Handle;
 
-use super::world::{BrokerFault, TopicLayout, Venue, split_settings};
+use super::world::{BrokerFault, ClusterKind, TopicLayout, split_settings};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -45,11 +45,11 @@ pub(super) struct FaultBarrier {
 }
 
 impl Cluster {
-    pub(super) fn start(venue: Venue, runtime: Handle) -> Result<Self> {
-        let (brokers, further) = match venue {
-            Venue::Faulty(_) | Venue::ThreeBrokers => (3, ""),
-            Venue::OneBroker => (1, ""),
-            Venue::Strict => (1, STRICT_SETTINGS),
+    pub(super) fn start(cluster_kind: ClusterKind, runtime: Handle) -> Result<Self> {
+        let (brokers, further) = match cluster_kind {
+            ClusterKind::Faulty(_) | ClusterKind::ThreeBrokers => (3, ""),
+            ClusterKind::OneBroker => (1, ""),
+            ClusterKind::Strict => (1, STRICT_SETTINGS),
         };
         let settings = split_settings(SETTINGS).chain(split_settings(further));
         let builder = RealKafka::builder().brokers(brokers);

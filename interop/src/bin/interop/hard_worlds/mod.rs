@@ -21,12 +21,12 @@ use std::thread;
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
 
-use self::client::{Contestant, Launcher, PAIRS};
+use self::client::{ClientKind, Launcher, PAIRS};
 use self::cluster::{Cluster, FaultBarrier};
 use self::history::Figures;
-use self::play::{Surroundings, WorldRun};
+use self::play::{RunEnvironment, WorldRun};
 use self::verdict::{FigurePair, Promises, Verdict};
-use self::world::{Venue, World};
+use self::world::{ClusterKind, World};
 
 /// Compares our clients with Java's client and librdkafka in hard worlds.
 #[derive(Parser)]
@@ -42,9 +42,9 @@ struct Options {
 }
 
 /// One of our clients and the client that it is compared with, in one world.
-struct Contest<'a> {
+struct ComparisonCase<'a> {
     world: &'a World,
-    clients: [Contestant; 2],
+    clients: [ClientKind; 2],
     tries: Vec<FigurePair>,
     /// The test itself has failed.
     error: Option<anyhow::Error>,
@@ -60,42 +60,44 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     worlds.retain(|world| included.is_empty() || included.iter().any(|name| world.name.contains(*name)));
     worlds.retain(|world| !excluded.iter().any(|name| world.name.contains(&name[1..])));
     let pairs = PAIRS.into_iter().filter(|[ours, _]| only.as_ref().is_none_or(|name| name == ours.name()));
-    let contests = worlds.iter().flat_map(|world| {
-        pairs.clone().map(move |clients| Contest { world, clients, tries: Vec::new(), error: None })
+    let cases = worlds.iter().flat_map(|world| {
+        pairs.clone().map(move |clients| ComparisonCase { world, clients, tries: Vec::new(), error: None })
     });
-    let mut contests: Vec<_> = contests.collect();
-    ensure!(!contests.is_empty(), "no world and client match {arguments:?}");
-    play_all(&mut contests, jobs.get())?;
+    let mut cases: Vec<_> = cases.collect();
+    ensure!(!cases.is_empty(), "no world and client match {arguments:?}");
+    play_all(&mut cases, jobs.get())?;
 
     println!(
         "\n| world |{}",
         pairs.map(|[ours, theirs]| format!(" {} | {} |", ours.name(), theirs.name())).collect::<String>()
     );
-    let rows: Vec<_> = contests.chunk_by(|one, other| one.world.name == other.world.name).collect();
+    let rows: Vec<_> = cases.chunk_by(|one, other| one.world.name == other.world.name).collect();
     println!("|---|{}", "---|---|".repeat(rows[0].len()));
     for row in rows {
-        println!("| {} |{}", row[0].world.name, row.iter().map(Contest::cells).collect::<String>());
+        println!("| {} |{}", row[0].world.name, row.iter().map(ComparisonCase::cells).collect::<String>());
     }
-    let failures: Vec<String> = contests.iter().filter_map(Contest::failure).collect();
+    let failures: Vec<String> = cases.iter().filter_map(ComparisonCase::failure).collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     println!("\n{} worlds, and none in which ours is worse", worlds.len());
     Ok(())
 }
 
-fn play_all(contests: &mut [Contest<'_>], jobs: usize) -> Result<()> {
+fn play_all(cases: &mut [ComparisonCase<'_>], jobs: usize) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let launcher = Launcher::new()?;
-    let venues: BTreeSet<Venue> = contests.iter().map(|contest| contest.world.venue).collect();
-    let venues = Vec::from_iter(venues);
-    for venues in venues.chunk_by(|one, other| one.without_fault() == other.without_fault()) {
-        let cluster = Cluster::start(venues[0], runtime.handle().clone())?;
-        for &venue in venues {
+    let cluster_kinds: BTreeSet<ClusterKind> = cases.iter().map(|case| case.world.cluster_kind).collect();
+    let cluster_kinds = Vec::from_iter(cluster_kinds);
+    for cluster_kinds in cluster_kinds.chunk_by(|one, other| one.without_fault() == other.without_fault()) {
+        let cluster = Cluster::start(cluster_kinds[0], runtime.handle().clone())?;
+        for &cluster_kind in cluster_kinds {
             loop {
-                let open =
-                    contests.iter_mut().filter(|contest| contest.world.venue == venue && contest.needs_try());
+                let open = cases
+                    .iter_mut()
+                    .filter(|case| case.world.cluster_kind == cluster_kind && case.needs_try());
                 // All contests of a round must meet its fault.
-                let open: Vec<_> =
-                    open.take(if matches!(venue, Venue::Faulty(_)) { jobs } else { usize::MAX }).collect();
+                let open: Vec<_> = open
+                    .take(if matches!(cluster_kind, ClusterKind::Faulty(_)) { jobs } else { usize::MAX })
+                    .collect();
                 if open.is_empty() {
                     break;
                 }
@@ -103,8 +105,8 @@ fn play_all(contests: &mut [Contest<'_>], jobs: usize) -> Result<()> {
                 play_round(
                     open,
                     jobs,
-                    venue,
-                    Surroundings { cluster: &cluster, launcher: &launcher, barrier },
+                    cluster_kind,
+                    RunEnvironment { cluster: &cluster, launcher: &launcher, barrier },
                 )?;
             }
         }
@@ -114,36 +116,36 @@ fn play_all(contests: &mut [Contest<'_>], jobs: usize) -> Result<()> {
 
 /// Plays one try of each contest.
 fn play_round(
-    contests: Vec<&mut Contest<'_>>,
+    cases: Vec<&mut ComparisonCase<'_>>,
     jobs: usize,
-    venue: Venue,
-    surroundings: Surroundings<'_>,
+    cluster_kind: ClusterKind,
+    environment: RunEnvironment<'_>,
 ) -> Result<()> {
-    let runs = 2 * contests.len();
-    let queue = Mutex::new(contests.into_iter());
+    let runs = 2 * cases.len();
+    let queue = Mutex::new(cases.into_iter());
     let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
     thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {
-                while let Some(contest) = next() {
-                    contest.error = contest.play_try(surroundings).err();
-                    contest.error.iter().for_each(|error| eprintln!("{}: {error:#}", contest.world.name));
+                while let Some(case) = next() {
+                    case.error = case.play_try(environment).err();
+                    case.error.iter().for_each(|error| eprintln!("{}: {error:#}", case.world.name));
                 }
             });
         }
-        match venue {
-            Venue::Faulty(fault) => surroundings.cluster.play_fault(fault, surroundings.barrier, runs),
-            Venue::ThreeBrokers | Venue::OneBroker | Venue::Strict => Ok(()),
+        match cluster_kind {
+            ClusterKind::Faulty(fault) => environment.cluster.play_fault(fault, environment.barrier, runs),
+            ClusterKind::ThreeBrokers | ClusterKind::OneBroker | ClusterKind::Strict => Ok(()),
         }
     })
 }
 
-impl Contest<'_> {
+impl ComparisonCase<'_> {
     /// Both clients run at the same time, so that a busy machine slows down both.
-    fn play_try(&mut self, surroundings: Surroundings<'_>) -> Result<()> {
+    fn play_try(&mut self, environment: RunEnvironment<'_>) -> Result<()> {
         let world = self.world;
-        let play = |client: Contestant| {
-            let result = WorldRun::play(world, client, surroundings).context(client.name())?;
+        let play = |client: ClientKind| {
+            let result = WorldRun::play(world, client, environment).context(client.name())?;
             let remark = result.remark.map(|remark| format!(" ({remark})")).unwrap_or_default();
             let (figures, kilobytes) = (describe(&result.figures), result.figures.kilobytes);
             eprintln!(
@@ -181,7 +183,7 @@ impl Contest<'_> {
     }
 
     fn failure(&self) -> Option<String> {
-        let (world, [ours, theirs]) = (&self.world.name, self.clients.map(Contestant::name));
+        let (world, [ours, theirs]) = (&self.world.name, self.clients.map(ClientKind::name));
         match (&self.error, self.verdict()) {
             (Some(error), _) => Some(format!("{world} could not be played: {error:#}")),
             (None, Verdict::Worse(names)) => {

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use milena_interop::Program;
 use milena_interop::proxy::{ListenOptions, Proxy};
 
-use super::client::{Contestant, Launcher};
+use super::client::{ClientKind, Launcher};
 use super::cluster::{Cluster, FaultBarrier};
 use super::history::{Figures, RunHistory};
 use super::programs::SendCommand;
@@ -27,7 +27,7 @@ const FEEDER: usize = usize::MAX;
 
 /// What all runs of a venue share.
 #[derive(Clone, Copy)]
-pub(super) struct Surroundings<'a> {
+pub(super) struct RunEnvironment<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) launcher: &'a Launcher,
     pub(super) barrier: &'a FaultBarrier,
@@ -60,8 +60,8 @@ struct ClientProcess {
 
 pub(super) struct WorldRun<'a> {
     world: &'a World,
-    client: Contestant,
-    surroundings: Surroundings<'a>,
+    client: ClientKind,
+    environment: RunEnvironment<'a>,
     topic: String,
     proxy: Proxy,
     processes: BTreeMap<usize, ClientProcess>,
@@ -76,11 +76,11 @@ pub(super) struct WorldRun<'a> {
 impl<'a> WorldRun<'a> {
     pub(super) fn play(
         world: &'a World,
-        client: Contestant,
-        surroundings: Surroundings<'a>,
+        client: ClientKind,
+        environment: RunEnvironment<'a>,
     ) -> Result<RunResult> {
         let topic = format!("{}-{}-{}", world.name.replace('/', "p"), client.name(), next_id());
-        let cluster = surroundings.cluster;
+        let cluster = environment.cluster;
         let mut topics = vec![topic.clone()];
         topics.extend((world.role == Role::Copy).then(|| format!("{topic}-copy")));
         topics.iter().try_for_each(|topic| cluster.create_topic(topic, world.topic))?;
@@ -90,7 +90,7 @@ impl<'a> WorldRun<'a> {
         let run = Self {
             world,
             client,
-            surroundings,
+            environment,
             topic,
             proxy: Proxy::start(&cluster.bootstrap(), world.link, listen)?,
             processes: BTreeMap::new(),
@@ -112,7 +112,7 @@ impl<'a> WorldRun<'a> {
         self.processes.clear();
         self.proxy.close_connections();
         if self.world.role != Role::Consume {
-            let Surroundings { cluster, launcher, .. } = self.surroundings;
+            let RunEnvironment { cluster, launcher, .. } = self.environment;
             let (reader, id) = (launcher.start_reader(output_topic, &cluster.bootstrap())?, next_id());
             reader.finish()?.iter().try_for_each(|line| self.history.add_line(id, line))?;
         }
@@ -128,7 +128,7 @@ impl<'a> WorldRun<'a> {
 
     fn play_steps(&mut self) -> Result<()> {
         if self.world.role.has_group() {
-            let Surroundings { cluster, launcher, .. } = self.surroundings;
+            let RunEnvironment { cluster, launcher, .. } = self.environment;
             self.add_process(FEEDER, launcher.start_feeder(self.world, &self.topic, &cluster.bootstrap())?)?;
         }
         self.play_step(Step::Start(0))?;
@@ -143,7 +143,7 @@ impl<'a> WorldRun<'a> {
     }
 
     fn play_step(&mut self, step: Step) -> Result<()> {
-        let Surroundings { cluster, launcher, barrier } = self.surroundings;
+        let RunEnvironment { cluster, launcher, barrier } = self.environment;
         match step {
             Step::Send(burst) => self.send(burst)?,
             Step::Trickle(seconds) => (0..seconds).try_for_each(|_| self.trickle())?,
@@ -248,7 +248,7 @@ impl<'a> WorldRun<'a> {
                 "the input has failed: {:?}",
                 self.history.first_error
             );
-            let (cluster, sent) = (self.surroundings.cluster, i64::try_from(self.sent_records)?);
+            let (cluster, sent) = (self.environment.cluster, i64::try_from(self.sent_records)?);
             self.wait_until("the commits", |run| cluster.committed_records(&run.topic) >= Some(sent))?;
         }
         Ok(())

@@ -17,7 +17,7 @@ pub(super) struct World {
     /// The link at the start.
     pub(super) link: Link,
     pub(super) quota: Option<(&'static str, f64)>,
-    pub(super) venue: Venue,
+    pub(super) cluster_kind: ClusterKind,
     /// They follow the start of process 0. After the last step, all work must end.
     pub(super) steps: Vec<Step>,
 }
@@ -41,7 +41,7 @@ pub(super) struct TopicLayout {
 
 /// The cluster of a world. Worlds with the same venue run at the same time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Venue {
+pub(super) enum ClusterKind {
     /// Three brokers. The fault happens when all worlds have reached [`Step::AwaitBrokerFault`].
     Faulty(BrokerFault),
     ThreeBrokers,
@@ -99,7 +99,7 @@ pub(super) struct Burst {
     pub(super) is_old: bool,
 }
 
-impl Venue {
+impl ClusterKind {
     /// Returns the venue that has the cluster for this one.
     pub(super) fn without_fault(self) -> Self {
         if matches!(self, Self::Faulty(_)) { Self::ThreeBrokers } else { self }
@@ -137,7 +137,7 @@ impl World {
             },
             link: Link::default(),
             quota: None,
-            venue: Venue::OneBroker,
+            cluster_kind: ClusterKind::OneBroker,
             steps: Vec::new(),
         }
     }
@@ -170,8 +170,8 @@ impl World {
         Self { quota: Some((name, value)), ..self }
     }
 
-    pub(super) fn venue(self, venue: Venue) -> Self {
-        Self { venue, ..self }
+    pub(super) fn cluster_kind(self, cluster_kind: ClusterKind) -> Self {
+        Self { cluster_kind, ..self }
     }
 
     /// Appends steps.
