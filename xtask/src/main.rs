@@ -9,6 +9,7 @@ mod mutants;
 mod packages;
 mod planted;
 mod public_api;
+mod qualify;
 mod source;
 mod tidy;
 
@@ -30,6 +31,8 @@ enum Command {
     Packages(packages::Args),
     /// Plants known defects in a copy of the client and the broker. Fails if the simulation does not find one of them.
     Planted(planted::Args),
+    /// Runs all long checks on the current commit, and writes docs/qualification.md. An interrupted run continues where it has stopped.
+    Qualify(qualify::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
     /// crates, import cycles, C code in the default build.
     Tidy,
@@ -44,6 +47,7 @@ fn main() -> std::process::ExitCode {
         Command::Mutants(args) => mutants::run(&args),
         Command::Packages(args) => packages::run(&args),
         Command::Planted(args) => planted::run(&args),
+        Command::Qualify(args) => qualify::run(&args),
         Command::Tidy => tidy::run(),
     };
     match outcome {

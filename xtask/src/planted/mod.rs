@@ -57,6 +57,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         }
     }
     ensure!(missed.is_empty(), "{} seeds do not find {missed:?}", args.seeds);
+    if !args.build_only {
+        println!("all {} defects were found", DEFECTS.iter().filter(|defect| is_wanted(defect.name)).count());
+    }
     Ok(())
 }
 
