@@ -18,17 +18,17 @@ use crate::values::{NamedAction, parse_api, parse_millis};
 pub enum Command {
     /// Show the brokers: their state, the controller, the number of partitions that each leads, and active faults
     Status {},
-    /// Wait until a client is at work, play a scenario against it, and heal. `scenarios` lists them
+    /// Wait until a client is active, play a scenario against it, and heal the cluster. `scenarios` lists the scenarios
     Play {
         /// The name of the scenario, such as dead-host
         scenario: String,
-        /// Aim at the clients of this topic [default: of all topics]
+        /// Target the clients of this topic [default: all topics]
         #[arg(short, long)]
         topic: Option<String>,
-        /// Repeat the choices of an earlier play
+        /// Repeat the random choices of an earlier run
         #[arg(long, value_name = "N")]
         seed: Option<u64>,
-        /// The longest time of the fault: milliseconds, or with a unit
+        /// The maximum duration of the fault, in milliseconds or with a unit
         #[arg(long = "hold", value_name = "TIME", value_parser = parse_millis)]
         hold_ms: Option<u64>,
         /// How long to wait for the client, before and after the fault [default: 90s]
@@ -37,23 +37,23 @@ pub enum Command {
     },
     /// List the scenarios
     Scenarios {},
-    /// Show what each client has lost, doubled or waited for, since the first `play` or `start-journal`
+    /// Show each client's lost records, duplicates and stalls since the first `play` or `start-journal`
     Report {
         /// Each key of the first topic must reach the second one. May be repeated
         #[arg(long, value_name = "IN:OUT")]
         #[serde(default)]
         expect_keys: Vec<String>,
-        /// Fail for records that were written twice
+        /// Fail if a record was written twice
         #[arg(long)]
         #[serde(default)]
         exactly_once: bool,
-        /// Fail for a longer stall: milliseconds, or with a unit
+        /// Fail if a client stalls for longer than this, in milliseconds or with a unit
         #[arg(long = "max-stall", value_name = "TIME", value_parser = parse_millis)]
         max_stall_ms: Option<u64>,
     },
-    /// Start to note what `report` needs, without a scenario
+    /// Start recording the events that `report` needs, without playing a scenario
     StartJournal {},
-    /// Kill a broker like a process with kill -9. Its port then refuses connections
+    /// Kill a broker as kill -9 would. Its port then refuses connections
     Kill {
         /// The id of the broker
         broker: i32,
@@ -68,7 +68,7 @@ pub enum Command {
         /// The id of the broker
         broker: i32,
     },
-    /// Pause a broker like a process with SIGSTOP
+    /// Freeze a broker as SIGSTOP would
     Pause {
         /// The id of the broker
         broker: i32,
@@ -96,7 +96,7 @@ pub enum Command {
         #[serde(default)]
         one_way: bool,
     },
-    /// End the partition between two brokers
+    /// End the network partition between two brokers
     Join {
         /// The first broker
         #[arg(value_name = "BROKER")]
@@ -153,7 +153,7 @@ pub enum Command {
         #[arg(allow_negative_numbers = true)]
         ms: i64,
     },
-    /// Change the result of certain requests of clients
+    /// Fail, delay or drop selected client requests
     Intercept {
         /// Kafka's name of the API, such as Produce
         #[arg(value_parser = api_name)]
@@ -170,13 +170,13 @@ pub enum Command {
         /// Only requests for this topic
         #[arg(short, long)]
         topic: Option<String>,
-        /// Only this share of the requests, such as 0.25
+        /// Only this fraction of the requests, such as 0.25
         #[arg(long)]
         share: Option<f64>,
         /// Only the first N requests
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         times: Option<u64>,
-        /// Also the requests between brokers, such as the fetches of followers
+        /// Also intercept requests between brokers, such as the fetches of followers
         #[arg(long)]
         #[serde(default)]
         with_brokers: bool,
@@ -201,7 +201,7 @@ pub enum Command {
     },
     /// End one fault. A killed broker restarts, and a paused one resumes
     End {
-        /// The number that the command of the fault has printed
+        /// The number that was printed when the fault was injected
         fault: u64,
     },
     /// End the faults of one broker or of all brokers. Killed and paused brokers stay in that state

@@ -11,15 +11,15 @@ Examples:
   milena acls list -t orders
   milena acls remove --allow-principal User:alice -t orders";
 
-/// List, add and remove ACLs: which users may do what
+/// List, add and remove ACLs, which define the permissions of users
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(crate) enum AclsCommand {
-    /// List all ACLs, or those that apply to some resources, also by a prefix or by *
+    /// List all ACLs, or those that apply to the given resources, including prefixed and wildcard ACLs
     List {
         #[command(flatten)]
         resources: AclResources,
-        /// Only the ACLs that name this principal
+        /// Show only the ACLs of this principal
         #[arg(long, value_name = "User:NAME", value_parser = principal)]
         principal: Option<String>,
         /// Print one JSON object per line
@@ -33,7 +33,7 @@ pub(crate) enum AclsCommand {
     #[command(group = required("principals", &["allow_principal", "deny_principal"]))]
     #[command(group = required("operations", &["operation", "producer", "consumer"]))]
     Add(AclArgs),
-    /// Remove ACLs of exactly these resources. An omitted principal, host or operation matches all
+    /// Remove the ACLs of exactly these resources. If you omit the principal, host or operation, any value matches
     Remove {
         #[command(flatten)]
         acls: AclArgs,
@@ -48,7 +48,7 @@ pub(crate) enum AclsCommand {
 pub(crate) struct AclArgs {
     #[command(flatten)]
     pub(crate) resources: AclResources,
-    /// The names are prefixes
+    /// Treat the resource names as prefixes
     #[arg(long)]
     pub(crate) prefixed: bool,
     /// A principal that may perform the operations, or User:* for all. May be repeated

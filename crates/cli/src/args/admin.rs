@@ -38,7 +38,7 @@ pub(crate) struct AdminArgs {
 /// Show and change the settings of topics, brokers, loggers, groups and client metrics
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigsCommand {
-    /// Show the settings that are not defaults. Without a resource: the dynamic settings of the whole cluster
+    /// Show the settings that differ from their defaults. If no resource is given, show all dynamic settings in the cluster
     Describe {
         #[command(flatten)]
         resources: ConfigResources,
@@ -48,13 +48,13 @@ pub(crate) enum ConfigsCommand {
         #[command(flatten)]
         common: AdminArgs,
     },
-    /// Change settings. All others stay
+    /// Change the given settings, and leave all others unchanged
     Alter(AlterConfigsArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ConfigResources {
-    /// A topic. All resources may be repeated
+    /// A topic. This option and those for the other resources may be repeated
     #[arg(short, long)]
     topic: Vec<String>,
     /// A broker
@@ -95,7 +95,7 @@ pub(crate) struct AlterConfigsArgs {
     /// The values to set. A value can refer to a secret: ${env:NAME} or ${file:PATH}
     #[arg(value_name = "KEY=VALUE", value_parser = setting)]
     pub(crate) set: Vec<Property>,
-    /// Go back to the default
+    /// Reset a setting to its default
     #[arg(long, value_name = "KEY")]
     pub(crate) delete: Vec<String>,
     /// Add items to a list
@@ -104,7 +104,7 @@ pub(crate) struct AlterConfigsArgs {
     /// Remove items from a list
     #[arg(long, value_name = "KEY=ITEM,…")]
     pub(crate) subtract: Vec<Property>,
-    /// Let the cluster check the change, but change nothing
+    /// Only validate the change, without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -132,16 +132,16 @@ impl TopicName {
 pub(crate) struct AlterTopicArgs {
     #[command(flatten)]
     pub(crate) topic: TopicName,
-    /// The new number of partitions. It can only grow, and keys go to other partitions afterwards
+    /// The new number of partitions. It can only be increased, and doing so changes which partition each key goes to
     #[arg(short, long, value_name = "N")]
     pub(crate) partitions: Option<i32>,
     /// A topic setting. May be repeated
     #[arg(short, long, value_name = "KEY=VALUE")]
     pub(crate) config: Vec<Property>,
-    /// A setting that goes back to its default. May be repeated
+    /// Reset a setting to its default. May be repeated
     #[arg(long, value_name = "KEY")]
     pub(crate) delete_config: Vec<String>,
-    /// Let the cluster check the change, but change nothing
+    /// Only validate the change, without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -163,13 +163,13 @@ pub(crate) struct ReassignArgs {
     /// The replicas of each partition, in the JSON format of kafka-reassign-partitions
     #[arg(long, conflicts_with_all = ["topic", "cancel"])]
     pub(crate) file: Option<PathBuf>,
-    /// Cancel the reassignments of -t, or all of them
+    /// Cancel the reassignments of the topics given with -t, or all reassignments
     #[arg(long)]
     pub(crate) cancel: bool,
-    /// Limit the copying of each broker to this many bytes per second, until the partitions have moved
+    /// Limit the replication traffic of each broker to this many bytes per second, until the partitions have moved
     #[arg(long, value_name = "BYTES", conflicts_with = "cancel", value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) throttle: Option<i64>,
-    /// At the end, remove the throttles that earlier commands have left
+    /// At the end, remove the throttles that earlier commands left behind
     #[arg(long)]
     pub(crate) clear_throttle: bool,
     /// Do not wait until the partitions have moved
@@ -191,7 +191,7 @@ pub(crate) struct FeaturesArgs {
     /// Lower a level, if that loses no metadata. Level 0 turns the feature off
     #[arg(long, value_name = "FEATURE=LEVEL", value_parser = feature_level)]
     pub(crate) downgrade: Vec<(String, i16)>,
-    /// Let the cluster check the change, but change nothing
+    /// Only validate the change, without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -214,7 +214,7 @@ pub(crate) struct LogDirsArgs {
     pub(crate) common: AdminArgs,
 }
 
-/// List and describe transactions, and end those that hang
+/// List and describe transactions, and abort hanging ones
 #[derive(Debug, Subcommand)]
 pub(crate) enum TransactionsCommand {
     /// List the transactional ids with their coordinator and state
@@ -222,7 +222,7 @@ pub(crate) enum TransactionsCommand {
         /// Only this state, such as Ongoing. May be repeated
         #[arg(long)]
         state: Vec<String>,
-        /// Only transactions that began longer ago, such as 5m
+        /// Only transactions that have been running for longer than this, such as 5m
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         older_than: Option<i64>,
         /// Only ids that match this regular expression
@@ -233,11 +233,11 @@ pub(crate) enum TransactionsCommand {
     },
     /// Show the state and the partitions of transactions
     Describe(TransactionalIds),
-    /// Show the producers that partitions know, and their open transactions
+    /// Show the active producers of each partition, and their open transactions
     DescribeProducers(ProducersArgs),
     /// Find open transactions that no coordinator will end. They block read_committed consumers
     FindHanging {
-        /// Only transactions without a record for this long: the brokers' transaction.max.timeout.ms
+        /// Report only transactions that have written nothing for this long. Use the brokers' transaction.max.timeout.ms
         #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "15m")]
         max_transaction_timeout: i64,
         #[command(flatten)]

@@ -30,46 +30,49 @@ Examples:
 /// error. Ctrl-C, SIGTERM and SIGHUP (unless it was started with nohup) shut it down cleanly. While it runs, every `milena` command on the
 /// same data directory uses it.
 ///
-/// The data directory remembers the settings that decide what it keeps, such as log.retention.ms, log.cleanup.policy and
-/// offsets.retention.minutes. Each later start uses them, also that of another command. To change one, name it with -X again.
+/// The data directory remembers its retention settings, such as log.retention.ms, log.cleanup.policy and offsets.retention.minutes. They
+/// apply to every later start, even when another command starts the broker. To change one, pass its new value with -X.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct BrokerArgs {
-    /// Kafka's server.properties. The options override it. Settings that have no effect here are named in one line, but a security setting
-    /// that cannot be honoured stops the start
+    /// A server.properties file in Kafka's format. Command-line options override it. Settings that have no effect here are only listed, but
+    /// an unsupported security setting prevents the broker from starting
     #[arg(value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Take settings from the variables of Kafka's container image: CLUSTER_ID, and those like KAFKA_NUM_PARTITIONS. They override FILE
+    /// Read settings from the environment variables of Kafka's container image, such as CLUSTER_ID and KAFKA_NUM_PARTITIONS. They override
+    /// FILE
     #[arg(long)]
     pub(crate) from_env: bool,
     /// The number of brokers. Each has its own directory and port, and the ids start at 1 [default: the number of brokers in the data
     /// directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) brokers: Option<i32>,
-    /// Keep all data in memory, and use no directory. Other commands need -b
+    /// Keep all data in memory instead of a data directory. Other commands then need -b to find the broker
     #[arg(long)]
     pub(crate) memory: bool,
-    /// For tests in any language: take requests as JSON lines on standard input, respond on standard output, and end when the input ends.
-    /// The system chooses the ports, unless --port or `listeners` names them. See "The control protocol" in the book
+    /// Let a test in any language control the cluster: read requests as JSON lines from standard input, respond on standard output, and
+    /// exit when the input is closed. The system chooses the ports, unless --port or `listeners` sets them. See "The control protocol" in
+    /// the book
     #[arg(long)]
     pub(crate) stdio: bool,
     /// Create this topic, unless it exists, before the address is printed. May be repeated [defaults: num.partitions and
     /// default.replication.factor]
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]]")]
     pub(crate) topics: Vec<TopicSpec>,
-    /// Demand TLS and a login (SCRAM or PLAIN), and check ACLs. Creates a throw-away CA, the super user `admin`, and the user `client`, who
-    /// can create, write and read topics. Writes ca.pem, admin.properties and client.properties into the data directory, for `milena -F`
-    /// and Java's tools. The directory stays secured. Commands on it without -F and -b use admin.properties
+    /// Require TLS and a login (SCRAM or PLAIN), and check ACLs. Creates a throw-away CA, the super user `admin`, and the user `client`,
+    /// who can create, write and read topics. Writes ca.pem, admin.properties and client.properties into the data directory, for
+    /// `milena -F` and Java's tools. The directory stays secured. Commands that use it log in with admin.properties, unless you pass -F or
+    /// -b
     #[arg(long)]
     pub(crate) secured: bool,
-    /// The port to listen on. With several brokers: the first port. With `listeners`: the port of the first listener. 0 lets the system
-    /// choose all ports [default: 9092]
+    /// The port to listen on. With several brokers or `listeners`, this is the first port. 0 lets the system choose all ports [default:
+    /// 9092]
     #[arg(short, long, value_name = "PORT")]
     pub(crate) port: Option<u16>,
-    /// The address to listen on, such as 0.0.0.0 or ::1. With `listeners`: the address of all listeners [default: 127.0.0.1]
+    /// The address to listen on, such as 0.0.0.0 or ::1. If `listeners` is set, it applies to all of them [default: 127.0.0.1]
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub(crate) host: Option<String>,
-    /// The host name that clients connect to [default: the one of --host, or localhost if the broker listens on all addresses]
+    /// The host name that clients connect to [default: the value of --host, or localhost if the broker listens on all addresses]
     #[arg(long, value_name = "HOST", value_parser = host)]
     pub(crate) advertise: Option<String>,
     /// Serve the metrics for Prometheus at /metrics on this port, without TLS. The page also has the metrics that clients push (KIP-714).
@@ -77,8 +80,8 @@ pub(crate) struct BrokerArgs {
     /// bearer token
     #[arg(long, value_name = "[IP:]PORT", value_parser = address)]
     pub(crate) metrics: Option<SocketAddr>,
-    /// Run a schema registry for tests on this port, without TLS and logins. 0 lets the system choose. Its URL is printed in a second
-    /// line. It keeps its schemas in the topic _schemas
+    /// Run a schema registry for tests on this port, without TLS or authentication. 0 lets the system choose the port. Its URL is printed
+    /// on a second line. It keeps its schemas in the topic _schemas
     #[arg(long, value_name = "PORT")]
     pub(crate) schema_registry: Option<u16>,
     /// When to write records to the disk (fsync): `every-batch` before each acknowledgement, `interval=MS` after at most that time, `os`

@@ -17,7 +17,7 @@ Faults stay active until you heal them, even if the broker is killed and restart
 prints its number, for `milena cluster end`.
 Programs can send the same commands, and more, to `milena broker --stdio`. See \"The control protocol\" in the book.";
 
-/// Break and heal a running `milena broker --brokers N`, play scenarios, and show the report
+/// Inject faults into a running `milena broker --brokers N`, heal them, play scenarios, and show the report
 ///
 /// The command controls the cluster on the data directory (--data).
 #[derive(Debug, Args)]
@@ -28,13 +28,13 @@ pub(crate) struct ClusterArgs {
     /// The maximum time for the command in milliseconds, or with a unit: 200ms, 2s [default: 30s; `play` has no limit]
     #[arg(long, global = true, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) timeout: Option<u64>,
-    /// End the fault after this time: milliseconds, or with a unit. A killed broker restarts, and a paused one resumes
+    /// End the fault after this time, in milliseconds or with a unit such as 2s. A killed broker restarts, and a paused one resumes
     #[arg(long = "for", global = true, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) duration: Option<u64>,
     /// Print JSON. `status` prints one object for each broker
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// With `report`: also write the report and its time line to this file
+    /// With `report`: also write the report and its timeline to this file
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
 }

@@ -32,15 +32,17 @@ Format tokens, the same as in kcat:
 
 /// Consume records
 ///
-/// Prints the records of topics unchanged, in order within each partition. It ends after -c, -e or --until, with Ctrl-C, or when its output is
-/// closed. The exit code is then 0. If the output is not read for 3 s after Ctrl-C, it ends with 130, and a group gets records again.
+/// Prints the records of topics unchanged, in order within each partition. The command exits with code 0 when it reaches the limit of -c,
+/// -e or --until, on Ctrl-C, or when its output is closed. If the output stays blocked for 3 s after Ctrl-C, it exits with code 130, and
+/// uncommitted records are redelivered to the group.
 ///
 /// Without a group, every run starts at the position given by -o. In a group, the command shares the partitions with the other members and
-/// continues at the group's offsets. It commits the records that it has written out, and no others; with enable.auto.commit=false it
-/// commits nothing. -v prints its assignments to standard error. A pipe to `head` takes more records than it shows, so use -c in a group.
+/// continues at the group's offsets. It commits only the records that it has printed, and nothing with enable.auto.commit=false. -v prints
+/// its assignments to standard error. In a group, use -c instead of a pipe to `head`, because records that `head` discards would be
+/// committed too.
 ///
 /// With a schema registry or a schema file, keys and values that have a schema are printed as JSON. A record that cannot be decoded is
-/// printed unchanged and reported, and the exit code is 1. While the registry is down, the command waits: it does not pass the record.
+/// printed unchanged and reported, and the exit code is 1. While the registry is down, the command waits instead of skipping the record.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
@@ -50,7 +52,7 @@ pub(crate) struct ConsumeArgs {
     /// Same as TOPIC without -t
     #[arg(short, long, value_name = "TOPIC", num_args = 1.., value_delimiter = ',', conflicts_with = "topics")]
     topic: Vec<String>,
-    /// In a group: read all topics whose whole name matches this regular expression, also those that are created later
+    /// Subscribe to all topics whose whole name matches this regular expression, including topics created later. Requires a group
     #[arg(long, alias = "include", value_name = "REGEX", conflicts_with_all = ["topics", "topic"])]
     pub(crate) pattern: Option<String>,
     /// Join this consumer group [default: group.id of -X or -F]. -g '' joins no group
@@ -60,17 +62,17 @@ pub(crate) struct ConsumeArgs {
     /// changes its share.auto.offset.reset
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "pattern", "partitions", "until"])]
     pub(crate) share_group: Option<String>,
-    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition (the end of a transaction takes one), or a time:
-    /// @-1h, @MILLISECONDS or @2026-03-01T08:00, in UTC unless it ends with an offset. In a group, only for partitions without a committed offset,
-    /// and an offset outside of the log counts as the default; the next run continues where this one ends
-    /// [default: beginning; in a group auto.offset.reset, if it is set]
+    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition (transaction markers count), or a time such
+    /// as @-1h, @MILLISECONDS or @2026-03-01T08:00 (UTC unless you add a UTC offset). In a group, this applies only to partitions without a
+    /// committed offset, and an offset that is out of range falls back to the default [default: beginning; in a group auto.offset.reset, if
+    /// it is set]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     #[arg(default_value_if("from_beginning", "true", "beginning"))]
     pub(crate) offset: Option<StartAt>,
     /// Same as -o beginning
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
-    /// Like -e, but end each partition before this offset, or before its first record with this time or a later one. The forms are those of -o
+    /// Like -e, but stop each partition before this offset, or before its first record at or after this time. Accepts the same values as -o
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     pub(crate) until: Option<StartAt>,
     /// Read only these partitions
@@ -79,7 +81,7 @@ pub(crate) struct ConsumeArgs {
     /// Exit after this many records
     #[arg(short, long, alias = "max-messages", value_name = "N")]
     pub(crate) count: Option<u64>,
-    /// Exit after the last record that existed when the command started. In a group: at the end of the assigned partitions
+    /// Exit after the last record that existed when the command started. In a group, exit at the end of the assigned partitions
     #[arg(short, long)]
     exit_at_end: bool,
     /// How to print a record [default: the value and a newline]
@@ -97,15 +99,16 @@ pub(crate) struct ConsumeArgs {
     )]
     null: Option<String>,
     /// Print one JSON object per line, with topic, partition, offset, tstype, ts, headers, key and payload. A key or payload that is not
-    /// UTF-8 is encoded as base64, and "key_encoding" or "payload_encoding" says so. One with a schema is JSON, and has the encoding "json"
+    /// UTF-8 is encoded as base64, and "key_encoding" or "payload_encoding" says so. If it has a schema, it is decoded to JSON and has the
+    /// encoding "json"
     #[arg(short = 'J', long)]
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) properties: Properties,
     #[command(flatten)]
     pub(crate) schemas: RecordSchemas,
-    /// How long to wait for a registry that is down, before the command fails [default: 60s; in a share group 24h, because each run counts
-    /// as a delivery]
+    /// How long to wait for a registry that is down, before the command fails [default: 60s; in a share group 24h, because each restart
+    /// uses up a delivery attempt]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Schemas")]
     pub(crate) registry_wait: Option<i64>,
 }

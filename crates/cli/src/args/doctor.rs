@@ -12,8 +12,8 @@ Exit codes: 0 no fault, also with advice or skipped checks; 1 a fault; 2 invalid
 /// Find out what is wrong with a cluster, as a client on this machine sees it
 ///
 /// Connects to each bootstrap address and each advertised address, step by step. Compares the metadata of all brokers, and checks the
-/// partitions and certificates. Each finding says what it does to clients, and what to change. The command changes nothing, needs no
-/// rights beyond a client's, and takes at most 10 s.
+/// partitions and certificates. Each finding explains the effect on clients and what to change. The command changes nothing, needs only the
+/// permissions of an ordinary client, and takes at most 10 s.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct DoctorArgs {

@@ -25,7 +25,7 @@ pub(crate) enum GroupsCommand {
     List(ViewArgs),
     /// Show the members of groups, and the committed offset, lag and owner of each partition
     Describe(DescribeGroupsArgs),
-    /// Change the offsets of a group without members. An offset outside of the log becomes its start or end
+    /// Reset the offsets of a group that has no active members. An offset that is out of range becomes the start or end of the log
     Reset(ResetArgs),
     /// Delete groups without members, or with -t only some of their offsets. This cannot be undone
     Delete(DeleteGroupsArgs),
@@ -36,7 +36,7 @@ pub(crate) struct ViewArgs {
     /// Refresh every second until Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,
-    /// Print one JSON object per group and line
+    /// Print each group as a JSON object on its own line
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -87,7 +87,7 @@ pub(crate) struct ResetArgs {
     /// Change the offsets. Unlike in Kafka's tool, this is the default
     #[arg(long, conflicts_with = "dry_run")]
     execute: bool,
-    /// Print one JSON object per partition and line
+    /// Print each partition as a JSON object on its own line
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -97,22 +97,22 @@ pub(crate) struct ResetArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct ResetOptions {
-    /// To the first record
+    /// Reset to the earliest offset
     #[arg(long)]
     to_earliest: bool,
-    /// To the end
+    /// Reset to the latest offset
     #[arg(long)]
     to_latest: bool,
-    /// To this offset
+    /// Reset to this offset
     #[arg(long, value_name = "OFFSET")]
     to_offset: Option<i64>,
-    /// To the first record at this time or later: YYYY-MM-DDTHH:mm:SS.sss, in UTC unless it ends with an offset
+    /// Reset to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, in UTC unless you add a UTC offset
     #[arg(long, value_name = "TIME", value_parser = datetime)]
     to_datetime: Option<i64>,
-    /// To the first record that is at most this old: PnDTnHnMnS, or for example 90m
+    /// Reset to the first record that is at most this old: PnDTnHnMnS, or for example 90m
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     by_duration: Option<i64>,
-    /// Forward by N offsets, or back if N is negative
+    /// Move forward by N offsets, or back if N is negative
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     shift_by: Option<i64>,
 }

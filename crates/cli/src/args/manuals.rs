@@ -11,7 +11,7 @@ Examples:
   source <(milena completions zsh)                 in ~/.zshrc, after compinit
   milena completions fish | source                 in ~/.config/fish/config.fish";
 
-/// Print the script with which a shell completes commands and options
+/// Print a shell completion script
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CompletionsArgs {

@@ -68,7 +68,7 @@ were produced.";
 /// Apache Kafka's producer, consumer and broker in one command.
 ///
 /// Without a bootstrap list (-b) every command uses an embedded broker with its own data directory (--data). If a broker already runs
-/// there, the command uses it. Otherwise it starts one until the command ends.
+/// there, the command uses it. Otherwise it starts a broker, which runs until the command exits.
 #[derive(Debug, Parser)]
 #[command(name = "milena", version, after_help = EXAMPLES, max_term_width = 120)]
 pub(crate) struct Cli {
@@ -141,7 +141,7 @@ impl Cli {
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct Global {
-    /// The bootstrap list: some brokers of an existing cluster. The default port is 9092
+    /// The bootstrap servers of an existing cluster. The default port is 9092
     #[arg(
         short,
         long,
@@ -152,20 +152,20 @@ pub(crate) struct Global {
         value_parser = StringValueParser::new().map(|list| bootstrap::with_default_port(&list))
     )]
     bootstrap: Option<String>,
-    /// Whether `bootstrap` is from the command line. Only then it overrides bootstrap.servers of the file.
+    /// Whether `bootstrap` is from the command line. Only then does it override bootstrap.servers of the file.
     #[arg(skip)]
     is_bootstrap_explicit: bool,
-    /// The properties file of a Java client, with brokers, TLS, login and other settings. -b and -X override it. Settings of other kinds of
-    /// clients are skipped. A value can refer to a secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
+    /// The properties file of a Java client, with brokers, TLS, login and other settings. -b and -X override it. Settings that belong to
+    /// another kind of client are ignored. A value can refer to a secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
     #[arg(short = 'F', long, alias = "command-config", global = true, value_name = "FILE")]
     pub(crate) config_file: Option<PathBuf>,
     /// The content of `config_file`.
     #[arg(skip)]
     pub(crate) settings: SettingsFile,
-    /// The data directory of the embedded broker. Not used with the brokers of -b or -F. The option overrides MILENA_BOOTSTRAP
+    /// The data directory of the embedded broker. It is not used if -b or -F specifies the brokers. The option overrides MILENA_BOOTSTRAP
     #[arg(long, global = true, env = "MILENA_DATA", default_value = data_dir::DEFAULT, value_name = "DIR")]
     pub(crate) data: PathBuf,
-    /// Whether `data` is from the command line. Only then it overrides log.dirs of a broker.
+    /// Whether `data` is from the command line. Only then does it override log.dirs of a broker.
     #[arg(skip)]
     pub(crate) is_data_explicit: bool,
     /// Log more to standard error. For details set RUST_LOG, for example RUST_LOG=milena=debug
@@ -233,7 +233,7 @@ pub(crate) enum Command {
     Configs(admin::ConfigsCommand),
     #[command(subcommand)]
     Transactions(admin::TransactionsCommand),
-    /// Show the active controller, and how far each node has the cluster's metadata
+    /// Show the active controller, and how far each node has replicated the metadata log
     Quorum(admin::AdminArgs),
     Features(admin::FeaturesArgs),
     LogDirs(admin::LogDirsArgs),

@@ -33,11 +33,13 @@ Examples:
 /// are counted, with one line for each different error, and the exit code is 1. Ctrl-C stops reading, waits up to 10 s for records in
 /// flight, and prints the totals (exit code 130). A second Ctrl-C ends the command immediately. SIGTERM and SIGHUP have the same effect.
 ///
-/// A signal can also end the program that writes into the pipe. The command then sends no unfinished line, and aborts the open transaction.
-/// But if only that program fails, its pipe looks complete: for all lines or none, write them to a file first.
+/// A signal can also end the program that writes into the pipe. The command then discards an incomplete last line, and aborts the open
+/// transaction. But if only that program fails, the command sees a normal end of input. If you need all lines or none, write them to a file
+/// first.
 ///
-/// With a schema registry or a schema file, each value is JSON, and is written with its schema. A line that does not fit ends the command
-/// with an error that names the line and the field. With both, the file is registered first, unless auto.register.schemas=false.
+/// With a schema registry or a schema file, each value is JSON, and is written with its schema. A line that does not match the schema stops
+/// the command with an error that names the line and the field. If you give both a registry and a file, the file is registered first,
+/// unless auto.register.schemas=false.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, override_usage = USAGE)]
 pub(crate) struct ProduceArgs {
@@ -55,8 +57,9 @@ pub(crate) struct ProduceArgs {
     /// without a key
     #[arg(short = 'K', long, value_name = "SEP", value_parser = separator, conflicts_with = "json_key")]
     key_separator: Option<Separator>,
-    /// Lines are JSON objects, and the key is this top-level field: the text of a string, a number or boolean as written, or no key for
-    /// null. A line without the field ends the command with an error that names the line. Earlier lines are produced
+    /// Treat each line as a JSON object, and use this top-level field as the key. A string is used without its quotes, a number or boolean
+    /// as written, and null means no key. A line without the field ends the command with an error that names the line. Earlier lines are
+    /// still produced
     #[arg(long, value_name = "FIELD")]
     json_key: Option<String>,
     /// Send null instead of an empty key or value, like kcat. With =TEXT: send null instead of TEXT, and keep empty ones
@@ -74,15 +77,15 @@ pub(crate) struct ProduceArgs {
     /// the topic's retention uses the timestamps of the records
     #[arg(short = 'J', long, conflicts_with_all = ["key_separator", "json_key", "null"])]
     json: bool,
-    /// Add a header to every record, after its own headers. May be repeated, order and duplicates are kept. Without `=` the header value is
+    /// Add a header to every record, after its own headers. May be repeated; order and duplicates are kept. Without `=` the header value is
     /// null
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE")]
     pub(crate) headers: Vec<HeaderArg>,
     /// Compress batches (same as -X compression.type=CODEC)
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<Codec>,
-    /// Send all records to this partition. By default the key selects the partition, or the load if there is no key. Use `any` with --json
-    /// to ignore the partitions in the input
+    /// Send all records to this partition. By default the key selects the partition, and records without a key are spread according to the
+    /// brokers' load. Use `any` with --json to ignore the partitions in the input
     #[arg(short, long, value_name = "N")]
     pub(crate) partition: Option<PartitionArg>,
     /// The maximum number of records per second, evenly distributed

@@ -13,8 +13,8 @@ use crate::settings::{Property, resolve};
 /// The option `-X`, which may be repeated.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Properties {
-    /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated, the last one counts. Other users can see arguments,
-    /// so refer to a secret: -X 'sasl.password=${env:NAME}', or ${file:PATH}
+    /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated; the last value wins. Other users can see
+    /// command-line arguments, so pass secrets by reference: -X 'sasl.password=${env:NAME}', or ${file:PATH}
     #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(client_setting))]
     pub(crate) properties: Vec<Property>,
 }

@@ -34,7 +34,7 @@ impl QuotasArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotasCommand {
-    /// List all quotas, or those that name a user, a client id or an address. This is the default
+    /// List all quotas, or those of a user, a client id or an address. This is the default
     List(ListQuotasArgs),
     /// Set quotas
     #[command(after_help = DETAILS, group = required_entity())]
@@ -70,19 +70,19 @@ pub(crate) struct QuotaClients {
     /// A user, by its name without User:
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Each user without a quota of its own
+    /// The default quota, for each user that has none of its own
     #[arg(long, conflicts_with = "user")]
     user_defaults: bool,
     /// A client id. Can be combined with a user
     #[arg(long, alias = "client-id", value_name = "ID")]
     client: Option<String>,
-    /// Each client id without a quota of its own
+    /// The default quota, for each client id that has none of its own
     #[arg(long, conflicts_with = "client")]
     client_defaults: bool,
     /// An IP address
     #[arg(long, value_name = "ADDRESS")]
     ip: Option<String>,
-    /// Each address without a quota of its own
+    /// The default quota, for each address that has none of its own
     #[arg(long, conflicts_with = "ip")]
     ip_defaults: bool,
     #[command(flatten)]

@@ -17,14 +17,14 @@ Exit codes: 0 compatible; 1 incompatible or invalid; 2 invalid command line; 3 `
 
 #[derive(Debug, Args)]
 pub(crate) struct RegistryUrl {
-    /// The schema registry [default: schema.registry.url of -X or -F, which also have its login and TLS settings]. '' uses none
+    /// The URL of the schema registry, or '' for none. Its login and TLS settings come from -X or -F [default: schema.registry.url]
     #[arg(long, value_name = "URL", help_heading = "Schemas")]
     pub(crate) schema_registry: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct IncludePaths {
-    /// Protobuf: a folder in which imports are searched, as with protoc. May be repeated. The folder of the file is searched last
+    /// Protobuf: a directory to search for imports, as with protoc. May be repeated. The directory of the schema file is searched last
     #[arg(short = 'I', long, value_name = "DIR", default_value = ".", help_heading = "Schemas")]
     proto_path: Vec<PathBuf>,
 }
@@ -49,10 +49,10 @@ pub(crate) struct RecordSchemas {
     key_schema: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) includes: IncludePaths,
-    /// Protobuf: the message of the values [default: the one that a record names, or the first of the file]
+    /// Protobuf: the message type of the values [default: the type that each record specifies, or the first in the file]
     #[arg(long, visible_alias = "message", value_name = "NAME", help_heading = "Schemas")]
     value_message: Option<String>,
-    /// Protobuf: the message of the keys
+    /// Protobuf: the message type of the keys
     #[arg(long, value_name = "NAME", help_heading = "Schemas")]
     key_message: Option<String>,
     /// Use no schema: keep the bytes of keys and values as they are. --raw=key and --raw=value do that for one of them
@@ -131,7 +131,7 @@ pub(crate) enum SchemasCommand {
         #[command(flatten)]
         common: SchemasArgs,
     },
-    /// Print a schema. Its version, id and references go to standard error, so the output is a file for `register`
+    /// Print a schema. Its version, id and references go to standard error, so the output can be passed to `register`
     Show {
         /// The subject, such as orders-value
         #[arg(required_unless_present = "id")]
@@ -139,13 +139,13 @@ pub(crate) enum SchemasCommand {
         /// The version [default: latest]
         #[arg(long, value_name = "N")]
         version: Option<Version>,
-        /// The id, as in a record
+        /// The schema id, as stored in a record
         #[arg(long, value_name = "N", conflicts_with_all = ["subject", "version"])]
         id: Option<i32>,
         #[command(flatten)]
         common: SchemasArgs,
     },
-    /// Add a schema to a subject as its next version. A schema that the subject has keeps its version
+    /// Add a schema to a subject as its next version. If the subject already contains the schema, no version is added
     #[command(after_help = FILE_DETAILS)]
     Register(SchemaFileArgs),
     /// Check whether a subject would accept a schema, and print the reasons if not. This changes nothing
@@ -158,7 +158,7 @@ pub(crate) enum SchemasCommand {
         /// Delete only this version
         #[arg(long, value_name = "N")]
         version: Option<Version>,
-        /// Also free the ids. This cannot be undone
+        /// Delete the schemas permanently, including their ids. This cannot be undone
         #[arg(long)]
         permanent: bool,
         #[command(flatten)]
@@ -180,7 +180,7 @@ pub(crate) struct SchemaFileArgs {
     pub(crate) subject: String,
     /// The schema: an .avsc, .proto or .json file
     pub(crate) file: PathBuf,
-    /// avro, protobuf or json [default: by the name of the file]
+    /// avro, protobuf or json [default: from the file extension]
     #[arg(long)]
     pub(crate) format: Option<Format>,
     /// A registered schema that this one uses. NAME is Avro's full name, Protobuf's import path, or the $ref. May be repeated. Without this

@@ -30,7 +30,7 @@ pub(crate) enum TopicsCommand {
     Alter(AlterTopicArgs),
     /// Move replicas to other brokers, and show the progress
     Reassign(ReassignArgs),
-    /// Delete all records of topics or partitions. Settings, offsets and groups stay. This cannot be undone
+    /// Delete all records of topics or partitions. Settings, offsets and groups are kept. This cannot be undone
     #[command(aliases = ["purge", "truncate"])]
     Empty(EmptyArgs),
     /// Delete topics immediately. This cannot be undone

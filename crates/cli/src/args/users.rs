@@ -19,20 +19,20 @@ pub(crate) enum UsersCommand {
         #[command(flatten)]
         properties: Properties,
     },
-    /// Add a user, or change the password. `milena acls add` grants rights
+    /// Add a user, or change the password. `milena acls add` grants permissions
     #[command(after_help = EXAMPLES)]
     Add {
         #[command(flatten)]
         user: UserArgs,
-        /// The password. Other users can see arguments, so refer to it: ${env:NAME} or ${file:PATH} [default: the first line of standard
-        /// input]
+        /// The password. Other users can see command-line arguments, so pass it by reference: ${env:NAME} or ${file:PATH} [default: the
+        /// first line of standard input]
         #[arg(long, value_name = "PASSWORD", allow_hyphen_values = true)]
         password: Option<PasswordArg>,
         /// The iterations of PBKDF2, 4096 to 16384
         #[arg(long, value_name = "N", default_value_t = 4096)]
         iterations: u16,
     },
-    /// Remove a user. Its open connections and its ACLs stay
+    /// Remove a user. Its open connections and its ACLs remain
     Remove(UserArgs),
 }
 
