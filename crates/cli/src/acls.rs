@@ -15,7 +15,8 @@ use crate::client::with_admin;
 use crate::output::{Align, print, print_lines, table};
 use crate::{Outcome, say, usage_error};
 
-const NO_MATCH: &str = "no ACL matches; `milena acls list` shows them, and one for a prefix needs --prefixed";
+const NO_MATCH: &str =
+    "no ACL matches; `milena acls list` shows the existing ones, and a prefixed ACL needs --prefixed";
 
 pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Result<Outcome> {
     match command {
@@ -85,7 +86,7 @@ fn operations(args: &AclArgs, resource_type: ResourceType) -> anyhow::Result<Vec
     let operations: BTreeSet<_> = of_roles.chain(&args.operation).copied().collect();
     if operations.is_empty() && (args.producer || args.consumer) {
         return Err(usage_error(format!(
-            "this role has no operation on a {resource_type}: leave the resource out, or use --operation"
+            "this role has no operation on a {resource_type}: omit the resource, or use --operation"
         )));
     }
     Ok(or_else(operations.into_iter(), Any))

@@ -83,7 +83,7 @@ impl Cluster {
         let dir = &global.data;
         (global.bootstrap().is_none() && DataDirState::is_unused(dir)).then(|| {
             format!(
-                "{} has no data of the embedded broker (another directory: --data DIR; a cluster: -b HOST:PORT)",
+                "{} has no data of the embedded broker (use --data DIR for another directory, or -b HOST:PORT for a cluster)",
                 dir.display()
             )
         })
@@ -94,7 +94,10 @@ impl Cluster {
         let found = start_or_join(dir).await?;
         if is_first_use {
             // The user may have forgotten -b.
-            say(&format!("created {} for the embedded broker (a cluster: -b HOST:PORT)", dir.display()));
+            say(&format!(
+                "created {} for the embedded broker (use -b HOST:PORT for an existing cluster)",
+                dir.display()
+            ));
         }
         let bootstrap = found.bootstrap();
         Ok(match found {
@@ -167,7 +170,8 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         (EmbeddedCluster::broker_count_in(dir), DataDirState::of(dir))
     {
         return Err(anyhow!(
-            "the cluster of {brokers} brokers on {0} does not run: start it with `milena broker --data {0}`",
+            "the cluster of {brokers} brokers on {0} is not running: start it with `milena broker --data \
+             {0}`",
             dir.display()
         ));
     }
@@ -186,7 +190,8 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
     };
     let found = found.with_context(|| {
         format!(
-            "no broker on the data directory {} (another one: --data DIR; a cluster: -b HOST:PORT)",
+            "no broker on the data directory {} (use --data DIR for another directory, or -b HOST:PORT for \
+             a cluster)",
             dir.display()
         )
     })?;
@@ -243,7 +248,7 @@ async fn take_over(dir: PathBuf, bootstrap: String, own: OwnBroker) {
                 return;
             }
             Ok(StartedOrJoined::Joined(_)) => {}
-            Err(error) => tracing::warn!("cannot take the embedded broker over: {error:#}"),
+            Err(error) => tracing::warn!("cannot take over the embedded broker: {error:#}"),
         }
     }
 }

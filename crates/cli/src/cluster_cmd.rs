@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Outcome> {
     if args.html.is_some() && !matches!(args.command, Command::Report { .. }) {
-        return Err(usage_error("only `milena cluster report` writes a file: leave --html out"));
+        return Err(usage_error("only `milena cluster report` writes a file: omit --html"));
     }
     let (dir, limit) = (&global.data, args.timeout.map_or(TIMEOUT, Duration::from_millis));
     let silent = |_| {
@@ -133,10 +133,7 @@ async fn wait_for_port(dir: &Path) -> anyhow::Result<Option<ControlClient>> {
             Ok(client) => return Ok(Some(client)),
             Err(error) if error.kind() == io::ErrorKind::Unsupported => return Err(error.into()),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                bail!(
-                    "only the user who has started the cluster on {} can control it: {error}",
-                    dir.display()
-                )
+                bail!("only the user who started the cluster on {} can control it: {error}", dir.display())
             }
             // The file is not written yet, or is that of a killed cluster.
             Err(_) if Instant::now() >= deadline => return Ok(None),
@@ -148,7 +145,7 @@ async fn wait_for_port(dir: &Path) -> anyhow::Result<Option<ControlClient>> {
 fn no_port(dir: &Path) -> anyhow::Error {
     if EmbeddedCluster::broker_count_in(dir).is_some() {
         return anyhow!(
-            "the cluster on {} has no control port: it is stopping, or runs in a program of its own",
+            "the cluster on {} has no control port: it is stopping, or is embedded in another program",
             dir.display()
         );
     }

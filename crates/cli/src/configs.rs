@@ -36,7 +36,7 @@ async fn describe(
         resources = admin
             .list_config_resources()
             .await
-            .context("cannot list the resources: name one, for example with -t")?;
+            .context("cannot list the resources: specify one, for example with -t")?;
         resources.retain(|resource| !matches!(resource, ConfigResource::BrokerLogger(_)));
         resources.push(ConfigResource::BrokerDefaults);
     }

@@ -26,7 +26,7 @@ pub(crate) fn mark_secured(dir: &Path, is_secured: bool) -> anyhow::Result<()> {
 pub(crate) fn refuse_secured(dir: &Path) -> anyhow::Result<()> {
     ensure!(
         !dir.join(SECURED_FILE).exists() || running(dir).is_some(),
-        "the secured broker on {0} does not run: start it with `milena broker --data {0}` and its settings",
+        "the secured broker on {0} is not running: start it with `milena broker --data {0}` and its settings",
         dir.display()
     );
     Ok(())
@@ -34,7 +34,7 @@ pub(crate) fn refuse_secured(dir: &Path) -> anyhow::Result<()> {
 
 /// Adds the way out to [`BrokerError::ForeignFile`](milena_broker::BrokerError::ForeignFile).
 pub(crate) fn foreign_file_error(error: &dyn std::error::Error) -> anyhow::Error {
-    anyhow!("{error}; name a new directory with --data")
+    anyhow!("{error}; choose a new directory with --data")
 }
 
 /// The default directory can be a part of a cloned repository. A link in it would let the broker overwrite any file of the user.

@@ -17,7 +17,7 @@ pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Ou
     // Starting the embedded broker would change its directory.
     if global.bootstrap().is_none() && milena_broker::running(&global.data).is_none() {
         let dir = global.data.display();
-        anyhow::bail!("no broker runs on {dir}: name a cluster with -b HOST:PORT or -F FILE");
+        anyhow::bail!("no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE");
     }
     let report = Cluster::with(global, async |cluster| {
         let doctor = client::doctor(cluster, &args.properties.properties);

@@ -43,7 +43,7 @@ pub(crate) async fn log_ranges(
     let ends = list_offsets(admin, partitions, OffsetSpec::Latest).await?;
     let range_of = |partition| match (starts.get(partition), ends.get(partition)) {
         (Some(start), Some(end)) if start <= end => Ok(*start..*end),
-        _ => Err(anyhow::anyhow!("the leader of {partition} has returned no valid offsets")),
+        _ => Err(anyhow::anyhow!("the leader of {partition} returned no valid offsets")),
     };
     partitions.iter().map(range_of).collect()
 }

@@ -28,7 +28,8 @@ pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Re
     let registry = registry.with(AUTO_REGISTER, "true").client()?;
     let registry = registry.ok_or_else(|| {
         usage_error(
-            "no registry is named: add --schema-registry URL, or -F with a file that has schema.registry.url",
+            "no registry is configured: add --schema-registry URL, or -F with a file that has \
+             schema.registry.url",
         )
     })?;
     let stop = Stop::listen()?;
@@ -158,7 +159,7 @@ async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) 
     if let Some((name, _)) = with_local_imports(args)?.as_ref().and_then(|parsed| parsed.references().last())
     {
         bail!(
-            "the registry can check only registered imports: add --reference {name}={name}, and so for each import"
+            "the registry can check only registered imports: add --reference {name}={name}, and likewise for each other import"
         );
     }
     let schema = read(registry, args).await?;

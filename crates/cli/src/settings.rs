@@ -140,7 +140,7 @@ impl SettingsFile {
                 // The text may be a line of a private key or a password, so the warning must not repeat it.
                 Err(_) if !is_setting_name(&key) => {
                     warn(format!(
-                        "ignored entry {number}: it is no setting; does the line before it lack a `\\`?"
+                        "ignored entry {number}: it is not a setting; does the line before it lack a `\\`?"
                     ));
                 }
                 Err(error) if SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) => bail!(error),

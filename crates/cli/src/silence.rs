@@ -72,7 +72,7 @@ fn message(failures: &[String], limit: Option<Limit>) -> String {
         || "Ctrl-C".to_owned(),
         |Limit { time, setting }| format!("{} ms have passed ({setting}), or Ctrl-C", time.as_millis()),
     );
-    format!("no broker has answered yet ({}); going on until {until}", failures.join("; "))
+    format!("no broker has answered yet ({}); retrying until {until}", failures.join("; "))
 }
 
 #[cfg(test)]
@@ -87,8 +87,8 @@ mod tests {
         assert_eq!(
             message(&failures, Some(limit)),
             "no broker has answered yet (cannot connect to b:1: no such host; c:1: no response); \
-             going on until 60000 ms have passed (max.block.ms), or Ctrl-C"
+             retrying until 60000 ms have passed (max.block.ms), or Ctrl-C"
         );
-        assert!(message(&failures, None).ends_with("; going on until Ctrl-C"));
+        assert!(message(&failures, None).ends_with("; retrying until Ctrl-C"));
     }
 }

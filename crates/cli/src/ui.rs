@@ -36,7 +36,7 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         global.settings.is_secured() || args.properties.properties.iter().any(Property::is_secure_protocol);
     // The page of a data directory can write and cause faults, usually as the super user.
     if args.no_token && global.bootstrap().is_none() {
-        return Err(usage_error("--no-token is only for the cluster of -b or -F: leave it out"));
+        return Err(usage_error("--no-token is only for the cluster of -b or -F: omit it"));
     }
     let server = UiServer::bind(AccessConfig {
         listen: args.listen,
@@ -65,14 +65,14 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         .await;
     };
     if global.config_file.is_some() {
-        return Err(usage_error("`milena ui --brokers` starts brokers in memory: leave -F out"));
+        return Err(usage_error("`milena ui --brokers` starts brokers in memory: omit -F"));
     }
     let cluster = Arc::new(start_in_memory(brokers, args.port).await?);
     let dir = private_temp_dir().context("cannot create a directory for `milena cluster`")?;
     let control = ControlServer::start(&dir, Executor::new(&cluster, FsyncPolicy::EveryBatch))
         .await
         .inspect_err(|error| {
-            say(&format!("the page has no faults, because there is no control port: {error}"));
+            say(&format!("the page cannot inject faults, because there is no control port: {error}"));
         });
     let config = ClusterConfig {
         description: "embedded · in memory".to_owned(),
@@ -101,7 +101,7 @@ async fn start_in_memory(brokers: u16, port: Option<u16>) -> anyhow::Result<Embe
         config.leader_imbalance_check_interval = REACTION_TIME;
         config.leader_imbalance_per_broker_percentage = 0;
     });
-    builder.start().await.context("the embedded cluster does not start")
+    builder.start().await.context("the embedded cluster failed to start")
 }
 
 /// Describes the cluster of -b or of the data directory. The page's commands leave -X out, because it can contain a secret.

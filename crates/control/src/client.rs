@@ -31,8 +31,8 @@ impl ControlClient {
         let version = &hello["protocol"];
         if *version != PROTOCOL_VERSION {
             let reason = format!(
-                "the cluster speaks version {version} of the control protocol, not {PROTOCOL_VERSION}: use the \
-                 `milena` that has started it"
+                "the cluster speaks version {version} of the control protocol, not {PROTOCOL_VERSION}: use \
+                 the `milena` that started it"
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }

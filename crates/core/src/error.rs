@@ -280,7 +280,7 @@ impl Error {
 
     /// The error of a response that lacks a requested item.
     pub fn incomplete(missing: &str) -> Self {
-        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's answer lacks {missing}"))
+        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's response lacks {missing}"))
     }
 
     /// The error of records that cannot be decoded.
@@ -410,7 +410,7 @@ impl From<AuthenticationFailure> for Error {
 
 impl From<DecodeError> for Error {
     fn from(error: DecodeError) -> Self {
-        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's answer cannot be read: {error}"))
+        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's response cannot be read: {error}"))
     }
 }
 

@@ -158,7 +158,7 @@ impl IncidentCluster {
 impl Embedded {
     async fn open(args: &IncidentArgs) -> anyhow::Result<Box<Self>> {
         let builder = EmbeddedCluster::builder().brokers(3).session_timeout(args.scaled(SESSION_TIMEOUT));
-        let cluster = builder.start().await.context("the embedded cluster does not start")?;
+        let cluster = builder.start().await.context("the embedded cluster failed to start")?;
         let admin = Admin::builder(cluster.bootstrap()).timeout(ADMIN_TIMEOUT).build()?;
         make_topic(&admin, &cluster.broker_ids(), &args.topic).await?;
         Ok(Box::new(Self { cluster, admin, black_hole: None }))

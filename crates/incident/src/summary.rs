@@ -97,7 +97,7 @@ impl Summary {
     pub(crate) fn verdict(&self) -> String {
         let cluster = self.moved.map_or_else(
             || "No leader has moved".to_owned(),
-            |moved| format!("The cluster got over it in {}", wait(moved.saturating_sub(self.fault))),
+            |moved| format!("The cluster recovered in {}", wait(moved.saturating_sub(self.fault))),
         );
         let old = match self.held_up().map(Refresh::held_up).max() {
             Some(longest) => format!(

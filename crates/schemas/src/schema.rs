@@ -113,7 +113,7 @@ impl Schema {
             Some(rule) => Err(Error::new(
                 ErrorKind::Unsupported,
                 format_args!(
-                    "the schema has the rule {} of type {}, and Milena cannot apply rules: use a client of Confluent for it",
+                    "the schema has the rule {} of type {}, and Milena cannot apply rules: use a Confluent client for it",
                     rule["name"], rule["type"]
                 ),
             )),

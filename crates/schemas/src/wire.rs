@@ -146,7 +146,8 @@ impl<'a> Framed<'a> {
             Some(header) => read_indexes(&mut &header[..], &mut indexes),
             None => read_indexes(&mut payload, &mut indexes),
         };
-        let invalid = || Error::invalid_record("the message indexes after the schema id are cut or invalid");
+        let invalid =
+            || Error::invalid_record("the message indexes after the schema id are truncated or invalid");
         read(&indexes[..count.ok_or_else(invalid)?], payload)
     }
 }

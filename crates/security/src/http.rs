@@ -241,9 +241,7 @@ impl HttpClient {
         }
         let response = exchange(stream, request.body(Full::default())?).await?;
         if !response.status().is_success() {
-            return Err(
-                format!("the proxy has refused the connection with HTTP {}", response.status()).into()
-            );
+            return Err(format!("the proxy refused the connection with HTTP {}", response.status()).into());
         }
         Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await?)))
     }

@@ -148,7 +148,7 @@ mod tests {
             for (chain, key, expected) in [
                 ("unusual/version-1.pem", "leaf.key", "a signature is wrong"),
                 ("version-1.pem", "leaf.key", "no trusted CA has signed it"),
-                ("unusual/version-1-of-user.pem", "unusual/p256.key", "`user` in its chain is no CA"),
+                ("unusual/version-1-of-user.pem", "unusual/p256.key", "`user` in its chain is not a CA"),
             ] {
                 let error = user_of(chain, key, version).unwrap_err();
                 assert!(

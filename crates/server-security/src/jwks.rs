@@ -77,7 +77,7 @@ impl JsonWebKeySet {
         let mapping = provider()?.signature_verification_algorithms.mapping;
         let (_, verifiers) = mapping.iter().find(|(known, _)| *known == scheme).ok_or_else(unsupported)?;
         let verifier = verifiers.first().ok_or_else(unsupported)?;
-        let fits_no_key = || SecurityError::new("the token's signature fits no key of the JWKS");
+        let fits_no_key = || SecurityError::new("the token's signature does not match any key in the JWKS");
         let signature = if name.starts_with("ES") {
             // DER drops leading zeros, so a signature of another size could pass. RFC 7518 fixes the size.
             if !matches!((name, token.signature.len()), ("ES256", 64) | ("ES384", 96) | ("ES512", 132)) {

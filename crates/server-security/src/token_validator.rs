@@ -116,7 +116,7 @@ impl TokenValidator {
         let expires_at_ms = time_ms("exp")?;
         require(now_ms < expires_at_ms.saturating_add(skew_ms), "the token has expired")?;
         if self.endpoint.is_some() {
-            require(time_ms("iat")? <= expires_at_ms, "the token was issued after its end")?;
+            require(time_ms("iat")? <= expires_at_ms, "the token was issued after its expiry time")?;
         }
         require(
             claim("nbf").is_null() || time_ms("nbf")?.saturating_sub(skew_ms) <= now_ms,

@@ -25,8 +25,9 @@ pub(crate) async fn start(State(app): AppState, Json(request): Json<PlayRequest>
         return Err(ApiError::invalid("`speed` must be from 1 to 10"));
     }
     let turn = Arc::clone(&app.incident.turn).try_acquire_owned();
-    let turn =
-        turn.map_err(|_| ApiError::new(StatusCode::CONFLICT, "a play is running: wait for its end"))?;
+    let turn = turn.map_err(|_| {
+        ApiError::new(StatusCode::CONFLICT, "the incident is already running: wait until it ends")
+    })?;
     tokio::task::spawn_blocking(move || {
         let progress = RefCell::new(Value::Null);
         let publish = |running: bool, error: Option<String>| {

@@ -25,7 +25,7 @@ impl Authorizer {
     pub(crate) fn new(config: AuthorizerConfig, configs: SharedConfigs) -> Arc<Self> {
         if !config.enabled && !configs.load().acls.all().is_empty() {
             tracing::warn!(
-                "the cluster has ACLs, but authorizer.class.name is not set: all clients may do everything"
+                "the cluster has ACLs, but authorizer.class.name is not set: the ACLs are not enforced"
             );
         }
         Arc::new(Self { config, configs, denials: PeerLog::new() })

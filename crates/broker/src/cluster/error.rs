@@ -36,7 +36,7 @@ pub enum ClusterError {
         source: BrokerError,
     },
     /// A server that runs with the cluster, such as its schema registry, did not start.
-    #[error("the {name} does not start: {source}")]
+    #[error("the {name} failed to start: {source}")]
     Service {
         /// The kind of server.
         name: &'static str,

@@ -185,9 +185,10 @@ impl EmbeddedCluster {
     /// [`ClusterError::Cluster`] if the id is empty.
     pub fn cut_client(&self, client_id: &str) -> Result<FaultGuard, ClusterError> {
         if client_id.is_empty() {
-            return Err(
-                BrokerError::InvalidConfig("the client.id is empty: give the client one".to_owned()).into()
-            );
+            return Err(BrokerError::InvalidConfig(
+                "the client.id is empty: set client.id in the client".to_owned(),
+            )
+            .into());
         }
         self.journal.excuse_members(|name| name.id == client_id);
         let (what, scope) = (format!("cut client {client_id}"), FaultScope::Client(client_id.to_owned()));

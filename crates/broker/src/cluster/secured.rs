@@ -78,7 +78,8 @@ impl SecuredSetup {
             Some(setup) => {
                 tracing::warn!(
                     host,
-                    "the certificate lacks this host, so there is a new CA: give clients the new files"
+                    "the certificate does not cover this host, so a new CA was created: distribute the new \
+                     files to the clients"
                 );
                 let tls = BrokerCertificate::issue([setup.tls.hosts, vec![host]].concat())?;
                 Self { tls, is_unsaved: true, ..setup }
@@ -113,7 +114,8 @@ impl SecuredSetup {
         serde_json::from_slice(json.expose()).map(Some).map_err(|error| {
             // The parser's text may quote a password.
             let reason = format!(
-                "line {} is invalid: delete the file and start secured, for new passwords",
+                "line {} is invalid: delete the file and start the secured cluster again to generate new \
+                 passwords",
                 error.line()
             );
             BrokerError::CorruptState { path, reason }

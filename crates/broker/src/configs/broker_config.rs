@@ -216,12 +216,14 @@ impl BrokerConfig {
             return invalid(format!("num.partitions is {}, but must be at least 1", self.num_partitions));
         }
         if self.leader_imbalance_check_interval.is_zero() {
-            return invalid("leader.imbalance.check.interval.seconds is 0, but must be more".to_owned());
+            return invalid(
+                "leader.imbalance.check.interval.seconds is 0, but must be greater than 0".to_owned(),
+            );
         }
         let (min, max) = (self.groups.min_session_timeout, self.groups.max_session_timeout);
         if min > max {
             return invalid(format!(
-                "group.min.session.timeout.ms is {} and group.max.session.timeout.ms {}, but must not be less",
+                "group.min.session.timeout.ms is {} and group.max.session.timeout.ms {}, but the maximum must not be less than the minimum",
                 min.as_millis(),
                 max.as_millis()
             ));

@@ -124,7 +124,7 @@ impl BrokerConfig {
         let is_for_security = |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
         if !is_known && own_name.split(['.', '_', '-']).any(is_for_security) {
             return Err(BrokerError::InvalidConfig(format!(
-                "unknown broker setting `{name}`: it looks like a security setting, so correct it or leave it out"
+                "unknown broker setting `{name}`: it looks like a security setting, so correct it or remove it"
             )));
         }
         Ok(is_known)
@@ -257,7 +257,7 @@ impl BrokerConfig {
         }
         if config.socket.max_connections.min(config.socket.max_connections_per_ip) == 0 {
             return Err(BrokerError::InvalidConfig(
-                "a limit of 0 connections would lock out all clients for good".to_owned(),
+                "a limit of 0 connections would lock out all clients permanently".to_owned(),
             ));
         }
         config.validate().map(|()| config)

@@ -150,7 +150,7 @@ impl StoredSetting {
             _ => value == self.default,
         };
         if self.allowed == "=" && !is_default {
-            return Err(format!("this broker does not support `{name}`: leave it out"));
+            return Err(format!("this broker does not support `{name}`: remove it"));
         }
         self.expectation(value).map_or(Ok(()), |expected| Err(invalid_value(name, value, &expected)))
     }

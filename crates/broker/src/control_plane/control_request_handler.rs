@@ -114,7 +114,7 @@ impl ControlRequestHandler {
             let logs = self.replica_manager.leaderless_logs();
             if let Err(error) = self.registry.report_leaderless_logs(self.node_id, self.broker_epoch(), logs)
             {
-                tracing::debug!(%error, "the logs without a leader are reported after the next registration");
+                tracing::debug!(%error, "the logs of leaderless partitions will be reported after the next registration");
             }
         }
         Ok(outcomes)

@@ -49,7 +49,7 @@ async fn handle(
     let results = incremental_alter_configs::handle(context, incremental, rights).await.responses;
     for ((resource_response, result), removed) in response.responses.iter_mut().zip(results).zip(removed) {
         if result.error_code.is_ok() && !request.validate_only && !removed.is_empty() {
-            tracing::warn!(resource = ?result.resource_name, ?removed, "AlterConfigs has removed the settings that it did not name");
+            tracing::warn!(resource = ?result.resource_name, ?removed, "AlterConfigs removed the settings that were missing from the request");
         }
         (resource_response.error_code, resource_response.error_message) =
             (result.error_code, result.error_message);

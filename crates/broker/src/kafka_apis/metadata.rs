@@ -95,7 +95,10 @@ async fn auto_create(
     let mut responses = create(&context.broker, names).await;
     responses.retain(|(name, code)| {
         if code.is_ok() {
-            tracing::info!(topic = name, "created, because a client requested its metadata");
+            tracing::info!(
+                topic = name,
+                "automatically created a topic because a client requested its metadata"
+            );
         }
         // Another request has created the topic in the meantime.
         !code.is_ok() && *code != ErrorCode::TOPIC_ALREADY_EXISTS

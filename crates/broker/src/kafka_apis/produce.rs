@@ -231,8 +231,9 @@ impl RequestAppender {
             if let Some(first) =
                 response.responses.iter_mut().find_map(|topic| topic.partition_responses.first_mut())
             {
-                first.error_message =
-                    Some("A transactional batch needs a transactional id with the right WRITE.".to_owned());
+                first.error_message = Some(
+                    "A transactional batch needs a transactional id with the WRITE permission.".to_owned(),
+                );
             }
             return (response, Vec::new());
         }

@@ -165,7 +165,7 @@ impl<'a> Connection<'a> {
         match end {
             // The timeouts of the connection have ended, but the client has done nothing wrong.
             Err(_) if self.cut.as_ref().is_some_and(CutProbe::is_cut) => {
-                tracing::debug!(peer = %address, "the connection has ended while a fault cut it");
+                tracing::debug!(peer = %address, "the connection ended while an injected fault was blocking it");
             }
             Ok(()) | Err(ConnectionEnd::Gone) => tracing::debug!(peer = %address, "the connection has ended"),
             Err(ConnectionEnd::Fault(reason) | ConnectionEnd::Overdue(reason)) => {

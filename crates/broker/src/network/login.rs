@@ -212,7 +212,7 @@ impl PendingLogins {
         };
         CloseReason(tokio::select! {
             () = sleep(self.timeout) => format!("no login within {:?}", self.timeout),
-            () = crowded => format!("no login within {CROWDED_LOGIN_TIMEOUT:?}, and other connections wait"),
+            () = crowded => format!("no login within {CROWDED_LOGIN_TIMEOUT:?}, and other connections are waiting"),
         })
     }
 }

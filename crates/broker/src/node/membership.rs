@@ -109,7 +109,7 @@ impl RegistrySession {
             let has_controller = registry.watch().borrow().controller.is_some();
             return if has_controller { HeartbeatOutcome::Done } else { HeartbeatOutcome::NoController };
         }
-        tracing::warn!(broker = config.node_id, "the session has timed out: registering again");
+        tracing::warn!(broker = config.node_id, "the session timed out: registering again");
         if let Err(error) = control_requests.register_again(self.info.clone()) {
             tracing::error!(%error, "cannot register");
         }

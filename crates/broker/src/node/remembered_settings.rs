@@ -53,9 +53,10 @@ pub(crate) fn apply_remembered_settings(
     }
     if after.values().any(|values| !values.contains_key(RETENTION)) {
         tracing::warn!(
-            "{0} has no record of its retention settings, so the broker does not compact, keeps all offsets, and deletes records only \
-             by the settings of their topic. To end this, start it once with its settings and {RETENTION}, for example \
-             `milena broker --data {0} -X log.retention.hours=168`",
+            "{0} has no record of its retention settings, so the broker does not compact, keeps all \
+             offsets, and deletes records only by the settings of their topic. To fix this, start it once \
+             with its settings and {RETENTION}, for example `milena broker --data {0} -X \
+             log.retention.hours=168`",
             data_dir.path().display()
         );
     }

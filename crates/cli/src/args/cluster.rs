@@ -3,15 +3,14 @@ use std::path::PathBuf;
 use clap::Args;
 use milena_control::{Command, parse_millis};
 
-const EXAMPLES: &str = "\
-Examples:
+const EXAMPLES: &str = "Examples:
   milena broker --brokers 3 &                      a cluster on ./.milena
   milena cluster status                            the state of all brokers: leaders, controller, faults
   milena cluster kill 2                            like kill -9; `restart 2` starts it again on the same port
   milena cluster black-hole 1                      packets to and from its host are lost; `heal 1` ends it
   milena cluster intercept Produce error=NOT_ENOUGH_REPLICAS --broker 3 --times 1
   milena cluster play dead-host -t orders          a scenario against the clients of a topic
-  milena cluster report --html report.html         what they have lost, doubled or waited for
+  milena cluster report --html report.html         their lost records, duplicates and stalls
 
 Faults stay active until you heal them, even if the broker is killed and restarted. Faults of the same kind add up. Each fault
 prints its number, for `milena cluster end`.

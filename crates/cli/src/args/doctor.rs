@@ -2,10 +2,9 @@ use clap::Args;
 
 use super::Properties;
 
-const EXAMPLES: &str = "\
-Examples:
+const EXAMPLES: &str = "Examples:
   milena doctor -b kafka1:9092,kafka2:9092                      addresses, metadata and partitions
-  milena doctor -F client.properties -t orders -g billing       also TLS, the login, and the rights of that user
+  milena doctor -F client.properties -t orders -g billing       also TLS, the login, and that user's permissions
 
 Exit codes: 0 no fault, also with advice or skipped checks; 1 a fault; 2 invalid command line or setting.";
 

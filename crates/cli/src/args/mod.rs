@@ -50,14 +50,13 @@ pub(crate) use topics::{
 pub(crate) use ui::UiArgs;
 pub(crate) use users::{PasswordArg, UserArgs, UsersCommand};
 
-const EXAMPLES: &str = "\
-Examples:
+const EXAMPLES: &str = "Examples:
   milena produce quakes earthquakes.jsonl --json-key net        to the embedded broker in ./.milena
   milena consume quakes -e                                      reads the records again
   milena -b kafka1:9092,kafka2:9092 produce quakes FILE         to an existing cluster
   milena -F client.properties topics list                       with the brokers and the login of a Java client
   milena broker --data /tmp/kafka --port 9092                   a broker for other programs
-  milena doctor -b kafka1:9092,kafka2:9092                      what is wrong with a cluster, or with the way to it
+  milena doctor -b kafka1:9092,kafka2:9092                      what is wrong with a cluster, or with connecting to it
   milena broker --brokers 3                                     a cluster of three brokers; `milena cluster` can break and heal it
   milena check --feed orders=orders.jsonl -- python service.py  what a service loses in a crash
   milena ui --brokers 3                                         a web page that shows a cluster, with buttons that break it
@@ -102,15 +101,15 @@ impl Cli {
         }
         if is_said && cli.global.bootstrap().is_none() && !is_data_explicit {
             let message =
-                "-b is empty: name the brokers, or the directory of the embedded broker with --data\n";
+                "-b is empty: specify the brokers, or the directory of the embedded broker with --data\n";
             return Err(Self::command().error(ErrorKind::InvalidValue, message));
         }
         if is_data_explicit && matches!(cli.command, Command::Ui(UiArgs { brokers: Some(_), .. })) {
-            let message = "`milena ui --brokers` starts brokers in memory: leave --data out, or run `milena broker --brokers N` there\n";
+            let message = "`milena ui --brokers` starts brokers in memory: omit --data, or run `milena broker --brokers N` there\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         if is_data_explicit && matches!(cli.command, Command::Broker(BrokerArgs { memory: true, .. })) {
-            let message = "`milena broker --memory` uses no directory: leave --data out\n";
+            let message = "`milena broker --memory` uses no directory: omit --data\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         if cli.global.config_file.is_some()
@@ -119,7 +118,7 @@ impl Cli {
                 Command::Broker(_) | Command::Cluster(_) | Command::Check(_) | Command::Incident(_)
             )
         {
-            let message = "this command does not use the settings of a client: leave -F out\n";
+            let message = "this command does not use client settings: omit -F\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         let own = match cli.command {
@@ -130,7 +129,7 @@ impl Cli {
             _ => return Ok(cli),
         };
         if is_said && cli.global.bootstrap().is_some() {
-            let message = format!("{own} and does not accept a bootstrap list: leave -b out\n");
+            let message = format!("{own} and does not accept a bootstrap list: omit -b\n");
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         Ok(cli)
@@ -211,7 +210,7 @@ impl Global {
             return Err(usage_error(format!("{problem}: add -b HOST:PORT")));
         }
         say(&format!(
-            "{problem}: using the embedded broker on {} (a cluster: -b HOST:PORT)",
+            "{problem}: using the embedded broker on {} (use -b HOST:PORT for an existing cluster)",
             self.data.display()
         ));
         Ok(())
@@ -275,7 +274,7 @@ mod tests {
         for line in ["milena -b a:1 cluster status", "milena cluster status -b a:1", "milena broker -b a:1"] {
             let matches = Cli::command().try_get_matches_from(line.split(' ')).unwrap();
             let refused = Cli::from_matches(&matches).unwrap_err().to_string();
-            assert!(refused.contains("leave -b out"), "{line}: {refused}");
+            assert!(refused.contains("omit -b"), "{line}: {refused}");
         }
         let cli = Cli::try_parse_from(["milena", "topics", "list", "-b", "a,::1"]).unwrap();
         assert_eq!(cli.global.bootstrap(), Some("a:9092,[::1]:9092"));

@@ -152,7 +152,7 @@ impl ProduceArgs {
             && (topic == "-" || Path::new(topic).is_file())
         {
             return Err(format!(
-                "`{topic}` is a file: name the topic before it, or write `-t {topic}` if the topic has this name"
+                "`{topic}` is a file: put the topic before it, or write `-t {topic}` if the topic has this name"
             ));
         }
         Ok(())
@@ -207,7 +207,7 @@ impl FromStr for PartitionArg {
 fn separator(text: &str) -> Result<Separator, String> {
     let bytes = unescape(text)?;
     if bytes.is_empty() {
-        return Err("the separator is empty: name at least one character".to_owned());
+        return Err("the separator is empty: use at least one character".to_owned());
     }
     if bytes.contains(&b'\n') {
         return Err("a newline ends the record, so it cannot separate key and value".to_owned());

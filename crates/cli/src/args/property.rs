@@ -51,7 +51,7 @@ impl TypedValueParser for SettingParser {
 fn client_setting(text: &str) -> Result<Property, String> {
     let property = setting(text)?;
     if property.key == "bootstrap.servers" {
-        return Err(format!("name the brokers with -b: `-b {}`", property.value));
+        return Err(format!("specify the brokers with -b: `-b {}`", property.value));
     }
     Ok(property)
 }

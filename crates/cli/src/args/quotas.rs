@@ -4,8 +4,7 @@ use milena::admin::QuotaEntity;
 use super::Properties;
 use super::acls::required;
 
-const DETAILS: &str = "\
-Quotas, each for one broker:
+const DETAILS: &str = "Quotas, which apply per broker:
   producer_byte_rate, consumer_byte_rate   bytes per second
   request_percentage                       percent of the time of one thread
   controller_mutation_rate                 created and deleted partitions per second

@@ -8,12 +8,11 @@ use milena_schemas::{Format, ParsedSchema, Part, Version};
 
 use super::admin::AdminArgs;
 
-const FILE_DETAILS: &str = "\
-Examples:
+const FILE_DETAILS: &str = "Examples:
   milena schemas check quakes-value earthquake.avsc -F client.properties
   milena schemas register orders-value order.avsc -F client.properties --reference shop.Address=address:2
 
-Exit codes: 0 compatible; 1 incompatible or invalid; 2 invalid command line; 3 `check` has got no verdict from the registry.";
+Exit codes: 0 compatible; 1 incompatible or invalid; 2 invalid command line; 3 `check` got no verdict from the registry.";
 
 #[derive(Debug, Args)]
 pub(crate) struct RegistryUrl {

@@ -3,10 +3,7 @@
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 const TIPS: [(&[&str], &str); 9] = [
-    (
-        &["-X", "--property"],
-        "settings of a client follow the command, as in `milena topics list -X KEY=VALUE`",
-    ),
+    (&["-X", "--property"], "client settings go after the command, as in `milena topics list -X KEY=VALUE`"),
     (&["-C"], "use `milena consume`"),
     (&["-P"], "use `milena produce`"),
     (&["-L"], "use `milena metadata`"),
@@ -42,7 +39,7 @@ mod tests {
     #[test]
     fn options_of_other_tools_get_a_tip() {
         for (line, tip) in [
-            ("milena -X a=b topics list", "follow the command"),
+            ("milena -X a=b topics list", "go after the command"),
             ("milena -b a:1 -L", "`milena metadata`"),
             ("milena topics --list", "`milena topics list`"),
         ] {

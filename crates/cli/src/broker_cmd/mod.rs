@@ -53,7 +53,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     let bootstrap = broker.bootstrap();
     let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());
     if io::stderr().is_terminal() {
-        say(&format!("the broker serves {} at {bootstrap}; Ctrl-C ends it", global.data.display()));
+        say(&format!("the broker serves {} at {bootstrap}; Ctrl-C stops it", global.data.display()));
     }
     if printed.is_ok() {
         page.serve_until(&stop, || broker.metrics()).await;

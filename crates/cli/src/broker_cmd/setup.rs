@@ -83,7 +83,7 @@ impl BrokerSetup {
                 // A stray line may be a part of a private key or a password.
                 let is_name =
                     key.contains('.') && !key.contains(|c: char| c.is_uppercase() || "/+".contains(c));
-                ignored.insert(if is_name { key } else { "entries that are no settings".to_owned() });
+                ignored.insert(if is_name { key } else { "entries that are not settings".to_owned() });
             }
         }
         ignored.append(&mut config.ignored_settings);
@@ -215,6 +215,6 @@ fn read_file(path: &Path) -> anyhow::Result<Vec<Property>> {
 async fn resolve(host: &str, port: u16) -> anyhow::Result<SocketAddr> {
     let mut addresses = tokio::net::lookup_host((host, port))
         .await
-        .with_context(|| format!("--host {host} cannot be resolved: name an address of this machine"))?;
-    addresses.next().ok_or_else(|| anyhow!("--host {host} has no address: name an address of this machine"))
+        .with_context(|| format!("--host {host} cannot be resolved: use an address of this machine"))?;
+    addresses.next().ok_or_else(|| anyhow!("--host {host} has no address: use an address of this machine"))
 }

@@ -30,9 +30,7 @@ pub(super) async fn run(
 ) -> anyhow::Result<Outcome> {
     let dir = &global.data;
     if args.memory && args.secured && !args.stdio {
-        return Err(usage_error(
-            "--secured writes the passwords into the data directory: leave --memory out",
-        ));
+        return Err(usage_error("--secured writes the passwords into the data directory: omit --memory"));
     }
     let cluster = tokio::select! {
         started = start(global, args, setup, brokers) => Arc::new(started?),
@@ -76,7 +74,7 @@ fn print_address(dir: &Path, args: &BrokerArgs, cluster: &EmbeddedCluster) -> an
     print(&format!("{bootstrap}\n{registry}"))?;
     if io::stderr().is_terminal() {
         let data = if args.memory { "its memory".to_owned() } else { dir.display().to_string() };
-        say(&format!("the cluster serves {data} at {bootstrap}; Ctrl-C ends it"));
+        say(&format!("the cluster serves {data} at {bootstrap}; Ctrl-C stops it"));
     }
     if cluster.ca_pem().is_some() {
         say(&format!(

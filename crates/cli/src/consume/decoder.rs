@@ -112,7 +112,8 @@ impl RecordDecoder {
             if self.failures <= REPORTED_FAILURES_MAX {
                 errors.into_iter().flatten().for_each(|error| say(error));
             } else if self.failures == REPORTED_FAILURES_MAX + 1 {
-                say("more records cannot be decoded; --json has the error of each, and --raw decodes none");
+                say("more records cannot be decoded; --json shows the error for each, and --raw turns \
+                     decoding off");
             }
         }
         Ok(())

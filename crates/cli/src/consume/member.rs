@@ -72,7 +72,7 @@ pub(super) async fn consume(
     // This revokes the partitions, and the listener commits.
     let closed = consumer.close(CLOSE_TIMEOUT).await;
     read?;
-    closed.context("the group may get the last records again")?;
+    closed.context("the last records may be redelivered to the group")?;
     Ok(Outcome::Done)
 }
 
@@ -158,7 +158,7 @@ impl Member {
                 .start_error
                 .take()
                 .map_or(Ok(()), Err)
-                .context("cannot find the start of -o")?;
+                .context("cannot look up the start offset for -o")?;
             match polled {
                 Some(Ok(Some(records))) => {
                     let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);

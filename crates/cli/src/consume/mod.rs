@@ -35,7 +35,7 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         }
         Some(group) if !args.partitions.is_empty() => {
             return Err(usage_error(format!(
-                "group {group} assigns the partitions: leave -p out, or join no group with -g ''"
+                "group {group} assigns the partitions: omit -p, or consume without a group with -g ''"
             )));
         }
         Some(group) if args.group.is_none() => {

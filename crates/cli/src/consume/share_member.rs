@@ -121,7 +121,7 @@ impl ShareMember<'_> {
         let described = admin.describe_share_groups([group]).await.and_then(milena::admin::PerItem::one);
         let topics = args.topics().join(" -t ");
         let advice = format!(
-            "for all records, stop its members and run `milena groups reset {group} -t {topics} --to-earliest`"
+            "to read all records, stop its members and run `milena groups reset {group} -t {topics} --to-earliest`"
         );
         match (args.offset, described) {
             (None, Err(error)) if error.code() == Some(milena::ErrorCode::GROUP_ID_NOT_FOUND) => {

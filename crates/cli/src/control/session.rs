@@ -102,8 +102,7 @@ impl Session {
         let executor = Arc::clone(&self.executor);
         let mut work: Work = match command {
             _ if for_ms.is_some() && !command.is_fault() => {
-                let error =
-                    ControlError::invalid("only a fault can have a duration: leave --for (for_ms) out");
+                let error = ControlError::invalid("only a fault can have a duration: omit --for (for_ms)");
                 return Some(response_line(&id, Err(error)));
             }
             Command::Cancel { request } => return Some(response_line(&id, self.cancel(&request))),
@@ -144,7 +143,7 @@ impl Session {
         for request in self.running.values().filter(|request| request.id == *id) {
             if !request.is_wait {
                 return Err(ControlError::failed(format!(
-                    "request {id} is no wait, so it cannot be cancelled"
+                    "request {id} is not a wait, so it cannot be cancelled"
                 )));
             }
             request.task.abort();

@@ -58,7 +58,7 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
     let mut selectors = args.topics.clone();
     if args.all_topics {
         let topics: BTreeSet<_> = committed.keys().map(|partition| &partition.topic).collect();
-        ensure!(!topics.is_empty(), "it has committed no offsets: name the topics with -t");
+        ensure!(!topics.is_empty(), "it has committed no offsets: specify the topics with -t");
         selectors.extend(
             topics.into_iter().map(|topic| TopicSelector { topic: topic.to_string(), partitions: None }),
         );

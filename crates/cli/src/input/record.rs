@@ -39,14 +39,14 @@ pub(crate) enum LineError {
         "the field `{0}` is an object or array, which cannot be a key: use a field with a string, number or boolean"
     )]
     KeyNotScalar(String),
-    #[error("not a record in the format of `milena consume --json` ({}); to send JSON as values, leave --json out", reason(.0))]
+    #[error("not a record in the format of `milena consume --json` ({}); to send JSON as values, omit --json", reason(.0))]
     NotRecord(serde_json::Error),
     #[error("{what} is not valid base64: {error}")]
     NotBase64 { what: &'static str, error: base64::DecodeError },
     #[error("the key of a header is not UTF-8, which Kafka does not support")]
     HeaderKey,
     #[error(
-        "the {0} was decoded to JSON, and the topic has no schema for it: name one, or copy the bytes with --raw in both commands"
+        "the {0} was decoded to JSON, and the topic has no schema for it: specify one, or copy the bytes with --raw in both commands"
     )]
     NeedsSchema(&'static str),
     #[error("the {0} is bytes, not JSON for its schema: add --raw to send it unchanged")]

@@ -105,8 +105,8 @@ impl Format {
     }
 }
 
-const KNOWN: &str = "known are %s %S %R (payload, its length, in binary), %k %K (key), %t %p %o %T (topic, partition, offset, \
-                     timestamp), %h (headers) and %%";
+const KNOWN: &str = "valid tokens are %s %S %R (payload, its length, in binary), %k %K (key), %t %p %o %T (topic, \
+     partition, offset, timestamp), %h (headers) and %%";
 
 /// The length, or −1 for null, like in kcat.
 fn length(bytes: Option<&[u8]>) -> i64 {

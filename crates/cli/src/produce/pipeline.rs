@@ -264,7 +264,7 @@ impl<'a> Pipeline<'a> {
                 self.totals.failed(number, error);
             }
             Err(error) if error.kind() == ErrorKind::UnknownPartition && self.partition.is_none() => {
-                let hint = "create the topic with as many partitions as the records come from, or let their keys decide with `-p any`";
+                let hint = "create the topic with as many partitions as the source topic, or partition by key with `-p any`";
                 return Err(StopReason::Failed(anyhow!("{name}:{number}: {error}; {hint}")));
             }
             Err(error) => return Err(StopReason::Failed(anyhow!(error).context(format!("{name}:{number}")))),

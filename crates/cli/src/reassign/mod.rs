@@ -100,7 +100,7 @@ async fn verify(admin: &Admin, moves: &Moves) -> anyhow::Result<Outcome> {
         }
         tokio::time::sleep(PROGRESS_INTERVAL).await;
     }
-    say("some partitions have other replicas than planned: their reassignment was cancelled or replaced");
+    say("some partitions do not have the planned replicas: their reassignment was cancelled or replaced");
     Ok(Outcome::Failed)
 }
 

@@ -72,7 +72,10 @@ pub(super) async fn planned_moves(
     let mut current = replicas_of(admin, targets.keys()).await?;
     let mut moves = Moves::new();
     for (at, to) in targets {
-        ensure!(!running.contains_key(&at), "{at} is moving already: wait for it, or stop it with --cancel");
+        ensure!(
+            !running.contains_key(&at),
+            "{at} is already being reassigned: wait for it, or stop it with --cancel"
+        );
         let from = current.remove(&at).with_context(|| format!("there is no partition {at}"))?;
         moves.insert(at, ReplicaMove { from, to });
     }
@@ -134,7 +137,7 @@ fn spread(
         let factor = factor.unwrap_or(one.from.len());
         while one.to.len() < factor {
             let id = best_broker(&load, &one.to)
-                .with_context(|| format!("{at} needs {factor} brokers: name more, or use -r"))?;
+                .with_context(|| format!("{at} needs {factor} brokers: list more, or use -r"))?;
             *load.entry(id).or_default() += 1;
             one.to.push(id);
         }

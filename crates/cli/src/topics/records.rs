@@ -75,7 +75,7 @@ async fn known_ranges(admin: &Admin, partitions: &[TopicPartition]) -> anyhow::R
     for (at, end) in successes(ends).0 {
         match (starts.get(&at), end) {
             (Some(&Some(start)), Some(end)) if start <= end => drop(logs.insert(at, start..end)),
-            _ => say(&format!("the leader of {at} has returned no valid offsets")),
+            _ => say(&format!("the leader of {at} returned no valid offsets")),
         }
     }
     let outcome = if logs.len() == partitions.len() { Outcome::Done } else { Outcome::Failed };

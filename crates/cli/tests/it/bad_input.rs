@@ -42,7 +42,7 @@ fn separators_properties_and_formats() {
     {
         let twice = ["-b", "a:9092", "-X", "bootstrap.servers=b:9092"];
         let error = sandbox.run(&[command, &twice].concat()).error(2);
-        assert!(error.contains("name the brokers with -b: `-b b:9092`"), "{error}");
+        assert!(error.contains("specify the brokers with -b: `-b b:9092`"), "{error}");
     }
     let error = sandbox.run(&["produce", "-t", "t", "-b", "host:no-port"]).error(2);
     assert!(error.contains("no-port") && error.contains("host:port"), "{error}");

@@ -177,7 +177,7 @@ fn impossible_cluster_commands_name_the_reason() {
     sandbox.run(&["cluster", "intercept", "Produce", "error=NONSENSE"]).error(2);
     sandbox.run(&["cluster", "intercept", "Produce", "disconnect", "--times", "0"]).error(2);
     let elsewhere = sandbox.run(&["cluster", "status", "-b", "127.0.0.1:9"]).error(2);
-    assert!(elsewhere.contains("leave -b out") && elsewhere.contains("--data"), "{elsewhere}");
+    assert!(elsewhere.contains("omit -b") && elsewhere.contains("--data"), "{elsewhere}");
     sandbox.run(&["cluster", "delay", "1", "soon"]).error(2);
     let second = sandbox.run(&["broker", "--brokers", "3", "--port", "0"]);
     assert_eq!(second.status.code(), Some(1));

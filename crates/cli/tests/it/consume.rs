@@ -216,6 +216,6 @@ fn topic_and_file_need_no_option() {
     sandbox.ok(&words("produce a lines.txt"));
     sandbox.ok(&words("produce lines.txt -t b"));
     assert_eq!(sorted_values(&sandbox, "consume a b -e"), "from the file from the file");
-    assert!(sandbox.run(&words("produce lines.txt")).error(2).contains("name the topic before it"));
+    assert!(sandbox.run(&words("produce lines.txt")).error(2).contains("put the topic before it"));
     sandbox.run(&words("produce -t a lines.txt lines.txt")).error(2);
 }

@@ -65,7 +65,7 @@ async fn consumer_83_member_without_its_start_fails() -> anyhow::Result<()> {
     let line = format!("consume -b {} -g g -t t -o -1 -X default.api.timeout.ms=500", cluster.bootstrap());
     let finished = sandbox.run(&words(&line));
     assert!(
-        !finished.status.success() && finished.stderr.contains("cannot find the start of -o"),
+        !finished.status.success() && finished.stderr.contains("cannot look up the start offset for -o"),
         "{finished:?}"
     );
     Ok(())

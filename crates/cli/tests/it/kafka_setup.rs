@@ -145,6 +145,6 @@ fn unknown_setting_of_a_file_is_named_but_a_stray_line_is_not() {
     broker.signal(Signal::TERM);
     broker.finish().ok();
     assert!(
-        log.any(|line| line.ends_with("no effect here: entries that are no settings, zookeeper.connect"))
+        log.any(|line| line.ends_with("no effect here: entries that are not settings, zookeeper.connect"))
     );
 }

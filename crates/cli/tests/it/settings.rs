@@ -32,7 +32,7 @@ fn data_option_overrides_the_bootstrap_variable() {
     for line in ["--data data topics create -t t", "topics delete t --data data"] {
         sandbox.start_with_variable("MILENA_BOOTSTRAP=invalid", &words(line)).finish().ok();
     }
-    assert!(sandbox.run(&words("ui --brokers 1 --data data")).error(2).contains("leave --data out"));
+    assert!(sandbox.run(&words("ui --brokers 1 --data data")).error(2).contains("omit --data"));
 }
 
 #[test]

@@ -118,7 +118,7 @@ async fn plan(
     let mut changes = Vec::new();
     for (index, partition) in partitions.into_iter().enumerate() {
         let Some((start, end)) = starts[index].zip(ends[index]).filter(|(start, end)| start <= end) else {
-            let text = format!("the leader of {partition} has returned no valid offsets");
+            let text = format!("the leader of {partition} returned no valid offsets");
             return Err(Error::new(ErrorKind::Unreachable, Fault::Peer, text).at(&partition).retriable(true));
         };
         let old = committed.get(&partition).map(|committed| committed.offset);

@@ -366,7 +366,7 @@ mod tests {
         let per_item = PerItem::in_order(vec!["a", "b"], [("b", Ok(2)), ("a", Ok(1))]);
         assert_eq!(per_item.all()?, [1, 2]);
         let incomplete = PerItem::in_order(vec!["a", "b"], [("b", Ok(2))]);
-        assert_eq!(incomplete.all().expect_err("lacks one").to_string(), "the broker's answer lacks a");
+        assert_eq!(incomplete.all().expect_err("lacks one").to_string(), "the broker's response lacks a");
         Ok(())
     }
 }

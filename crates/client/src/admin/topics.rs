@@ -437,7 +437,7 @@ fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsRespon
             Error::check_topic(
                 &name,
                 ErrorCode::UNKNOWN_TOPIC_ID,
-                Some("it was deleted and created again during the call"),
+                Some("it was deleted and recreated during the call"),
             )?;
         }
         topic.partitions.extend(page.partitions.into_iter().map(described_partition));

@@ -117,7 +117,7 @@ impl<'a> Diagnosis<'a> {
             diagnosis.check_metadata();
             diagnosis.check_rights();
         } else {
-            diagnosis.skip("metadata, partitions and rights", "no bootstrap address has returned metadata");
+            diagnosis.skip("metadata, partitions and permissions", "no bootstrap address has returned metadata");
         }
         diagnosis
     }
@@ -233,7 +233,7 @@ impl<'a> Diagnosis<'a> {
                 unfinished.push(self.label(visit));
             }
         }
-        self.skip_all("the address", &unfinished, "the time was over");
+        self.skip_all("the address", &unfinished, "the time limit was reached");
         self.skip_all(
             "the address",
             &Vec::from_iter(omitted.iter().map(ToString::to_string)),
@@ -267,8 +267,8 @@ impl<'a> Diagnosis<'a> {
             if remaining < CERTIFICATE_NOTICE.min(not_after.saturating_sub(*not_before) / 4) {
                 let detail = match remaining.as_secs() {
                     0 => "it has ended".to_owned(),
-                    seconds if seconds < 2 * DAY => format!("it ends within {} h", seconds.div_ceil(HOUR)),
-                    seconds => format!("it ends in {} days", seconds / DAY),
+                    seconds if seconds < 2 * DAY => format!("it expires within {} h", seconds.div_ceil(HOUR)),
+                    seconds => format!("it expires in {} days", seconds / DAY),
                 };
                 let name = common_name
                     .as_ref()
@@ -315,8 +315,8 @@ impl<'a> Diagnosis<'a> {
                 unknown.push(label);
             }
         }
-        let reason =
-            "the broker does not tell: before Kafka 4.4, that needs the right DescribeConfigs on the cluster";
+        let reason = "the broker does not report it: before Kafka 4.4, that needs the DescribeConfigs permission on \
+             the cluster";
         self.skip_all("the id of the broker at", &unknown, reason);
     }
 
@@ -502,10 +502,13 @@ impl<'a> Diagnosis<'a> {
                     self.add(Severity::Fault, FindingCode::TopicMissing, topic.clone(), String::new());
                 }
                 Some(Ok(TopicAccess::Missing)) => {
-                    self.skip(format!("the rights on topic {topic}"), "not every broker knows the topic");
+                    self.skip(
+                        format!("the permissions on topic {topic}"),
+                        "not every broker knows the topic",
+                    );
                 }
-                Some(Err(reason)) => self.skip(format!("the rights on topic {topic}"), reason),
-                None => self.skip(format!("the rights on topic {topic}"), NOT_ASKED),
+                Some(Err(reason)) => self.skip(format!("the permissions on topic {topic}"), reason),
+                None => self.skip(format!("the permissions on topic {topic}"), NOT_ASKED),
             }
         }
         for (index, group) in setup.groups.iter().enumerate() {
@@ -519,8 +522,8 @@ impl<'a> Diagnosis<'a> {
                         String::new(),
                     );
                 }
-                Some(Err(reason)) => self.skip(format!("the right on group {group}"), reason),
-                None => self.skip(format!("the right on group {group}"), NOT_ASKED),
+                Some(Err(reason)) => self.skip(format!("the permission on group {group}"), reason),
+                None => self.skip(format!("the permission on group {group}"), NOT_ASKED),
             }
         }
     }

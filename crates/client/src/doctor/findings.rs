@@ -97,11 +97,13 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
     match code {
         FindingCode::NameNotResolved => format!("cannot resolve {addresses}"),
         FindingCode::ConnectionRefused => format!("cannot connect to {addresses}"),
-        FindingCode::HostSilent => format!("the packets to {addresses} vanish"),
-        FindingCode::BrokerSilent => format!("the connection to {addresses} is accepted, and then silent"),
+        FindingCode::HostSilent => format!("packets to {addresses} are dropped"),
+        FindingCode::BrokerSilent => {
+            format!("the connection to {addresses} is accepted, but gets no response")
+        }
         FindingCode::ConnectionClosed => format!("the connection to {addresses} is accepted, but not served"),
         FindingCode::NotABroker => format!("no Kafka broker that this client can use is at {addresses}"),
-        FindingCode::WrongSecurityProtocol => format!("security.protocol does not fit {addresses}"),
+        FindingCode::WrongSecurityProtocol => format!("security.protocol does not match {addresses}"),
         FindingCode::TlsFailed => format!("TLS fails at {addresses}"),
         FindingCode::LoginFailed => format!("the login fails at {addresses}"),
         FindingCode::TwoClusters => "bootstrap.servers leads to more than one cluster".to_owned(),
@@ -117,7 +119,7 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
         FindingCode::TopicMissing => counted(count, "missing topic"),
         FindingCode::MissingRight => format!("this user lacks {}", counted(count, "right")),
         FindingCode::CertificateEndsSoon => {
-            format!("{} near the end of validity", counted(count, "certificate"))
+            format!("{} close to expiry", counted(count, "certificate"))
         }
         FindingCode::NoSpareReplica => format!("{partitions} without a replica to spare"),
         FindingCode::UnderReplicated => format!("{partitions} with replicas that are not in sync"),
@@ -159,7 +161,7 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
             }
         },
         Code::TwoClusters => {
-            "Each client picks a cluster by chance. Records and offsets are split between them."
+            "Each client picks a cluster at random. Records and offsets are split between them."
         }
         Code::WrongCluster => {
             "Clients that do not check the cluster id write to the wrong cluster, or report unknown topics. The others time out."
@@ -183,7 +185,7 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
         }
         Code::MissingRight => "Clients fail with TOPIC_AUTHORIZATION_FAILED or GROUP_AUTHORIZATION_FAILED.",
         Code::CertificateEndsSoon => {
-            "After its end, new connections fail. Open ones continue, so the failure may show only at the next restart."
+            "Once it expires, new connections fail. Existing connections keep working, so the failure may show only at the next restart."
         }
         Code::NoSpareReplica => "If one more broker stops, even for a restart, producers with acks=all fail.",
         Code::UnderReplicated => "Clients work, but these partitions survive fewer failures than planned.",
@@ -243,11 +245,11 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
         }
         Code::TopicMissing => "Check the name, or create the topic with `milena topics create`.",
         Code::MissingRight => {
-            "If the user needs the right, an administrator can grant it with `milena acls add`."
+            "If the user needs the permission, an administrator can grant it with `milena acls add`."
         }
         Code::CertificateEndsSoon => "Renew the certificate.",
         Code::NoSpareReplica | Code::MinIsrAboveReplicas => {
-            "Keep more replicas in sync than min.insync.replicas requires. Usual are 3 replicas and min.insync.replicas=2."
+            "Keep more replicas in sync than min.insync.replicas requires. The usual setup is 3 replicas and min.insync.replicas=2."
         }
         Code::OneRack => "Move a replica to a broker in another rack, with `milena topics reassign`.",
         Code::SingleBootstrapAddress => {

@@ -37,7 +37,7 @@ pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRoun
     if !unconfirmed.is_empty() {
         let items = unconfirmed.iter().map(|symptom| format!("{}: {}", symptom.code, symptom.item));
         skipped.push(SkippedCheck {
-            check: format!("whether these last: {}", listing(items, "; ")),
+            check: format!("whether these persist: {}", listing(items, "; ")),
             reason: "they were seen only once: run the doctor again".to_owned(),
         });
     }

@@ -67,7 +67,7 @@ impl Limits {
 pub(super) enum ProbeError {
     #[error("{}", .0.reason)]
     Failed(StepFailure),
-    #[error("the time was over")]
+    #[error("the time limit was reached")]
     OutOfTime,
 }
 

@@ -94,7 +94,7 @@ async fn read_min_isr<C: Connector>(probe: &mut Probe<C>, view: &BrokerView, det
         if let Some(min_isr) = entry.and_then(|entry| entry.value.as_ref()?.parse().ok()) {
             details.min_isr.insert(result.resource_name, min_isr);
         } else if result.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-            details.min_isr_error = Some("it needs the right DescribeConfigs on the topic".to_owned());
+            details.min_isr_error = Some("it needs the DescribeConfigs permission on the topic".to_owned());
         } else if !result.error_code.is_ok() {
             details.min_isr_error.get_or_insert_with(|| unexpected(result.error_code));
         }
@@ -127,7 +127,7 @@ async fn topic_access<C: Connector>(
             }
             // A user who sees a topic has at least one right on it.
             ErrorCode::NONE if topic.topic_authorized_operations <= 0 => {
-                Err("the broker does not report rights".to_owned())
+                Err("the broker does not report permissions".to_owned())
             }
             ErrorCode::NONE => Ok(TopicAccess::Visible {
                 can_read: allows(AclOperation::Read),
@@ -159,5 +159,5 @@ async fn may_join<C: Connector>(probe: &mut Probe<C>, group: &str) -> Result<boo
 }
 
 fn unexpected(code: ErrorCode) -> String {
-    format!("the broker has responded with {code}")
+    format!("the broker responded with {code}")
 }

@@ -154,8 +154,8 @@ const ADVICE: &[(Change, Code, &str)] = &[
     (|case| { case.details().min_isr.insert("t".to_owned(), 4); }, Code::MinIsrAboveReplicas, "t-0"),
     (|case| case.view(1).brokers.values_mut().for_each(|broker| broker.rack = Some("a".to_owned())), Code::OneRack, "t-0: rack `a`"),
     (|case| case.setup.bootstrap.truncate(1), Code::SingleBootstrapAddress, "b1:9092"),
-    (|case| case.round.visits[1].certificates = case.certificate(365, 9), Code::CertificateEndsSoon, "b2:9092: it ends in 9 days"),
-    (|case| case.setup.client_certificates = case.certificate(365, 1), Code::CertificateEndsSoon, "this client: it ends within 24 h"),
+    (|case| case.round.visits[1].certificates = case.certificate(365, 9), Code::CertificateEndsSoon, "b2:9092: it expires in 9 days"),
+    (|case| case.setup.client_certificates = case.certificate(365, 1), Code::CertificateEndsSoon, "this client: it expires within 24 h"),
     (|case| case.details().topics[0] = Ok(TopicAccess::Visible { can_read: true, can_write: false }), Code::MissingRight, "Write on topic t"),
 ];
 
@@ -237,8 +237,8 @@ fn silent_broker_stays_a_fault_after_it_has_left_the_metadata() {
 fn doctor_04_check_without_a_result_is_listed_as_skipped() {
     let table: [(Change, &str); 7] = [
         (|case| case.details().min_isr.clear(), "min.insync.replicas of t"),
-        (|case| case.details().topics[0] = Err("old".to_owned()), "the rights on topic t"),
-        (|case| case.details().groups.clear(), "the right on group g"),
+        (|case| case.details().topics[0] = Err("old".to_owned()), "the permissions on topic t"),
+        (|case| case.details().groups.clear(), "the permission on group g"),
         (|case| case.round.visits[2].identities.clear(), "the id of the broker at b3:9092 (broker 3)"),
         (|case| case.round.visits[2].view = None, "the address b3:9092 (broker 3)"),
         (|case| case.round.omitted.push(address(4)), "the address b4:9092"),

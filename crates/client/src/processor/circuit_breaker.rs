@@ -97,7 +97,7 @@ impl CircuitBreaker {
     #[inline]
     pub(super) fn note_success(&mut self, is_recovery: bool, now: Instant) {
         if self.state == BreakerState::Open {
-            tracing::warn!("the circuit breaker has closed: a handler has ended without an outage");
+            tracing::warn!("the circuit breaker closed: a handler finished without reporting an outage");
         }
         self.state = BreakerState::Closed;
         self.outages_in_a_row = 0;
@@ -115,7 +115,7 @@ impl CircuitBreaker {
         // The outage of one tenant never opens the breaker, and must still appear in the log.
         if now >= self.next_warning_at {
             self.next_warning_at = now + WARNING_INTERVAL;
-            tracing::warn!(%error, "a dependency of a handler is unavailable: its records wait, and use no attempts");
+            tracing::warn!(%error, "a dependency of a handler is unavailable: its records wait without using up their retries");
         }
         self.outages_in_a_row = self.outages_in_a_row.saturating_add(1);
         let has_recent_success = now < self.succeeded_at + RECENT_SUCCESS;
@@ -130,7 +130,7 @@ impl CircuitBreaker {
             self.state = BreakerState::Opening;
         } else {
             self.state = BreakerState::Open;
-            tracing::warn!(%error, "the circuit breaker has opened: one handler starts every {PROBE_INTERVAL:?} until one succeeds");
+            tracing::warn!(%error, "the circuit breaker opened: one handler starts every {PROBE_INTERVAL:?} until one succeeds");
         }
     }
 

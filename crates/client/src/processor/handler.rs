@@ -75,7 +75,7 @@ impl HandlerError {
     fn of_panic(panic: &(dyn Any + Send)) -> Self {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
-        Self::retriable(format!("the handler has panicked: {text}"))
+        Self::retriable(format!("the handler panicked: {text}"))
     }
 }
 

@@ -223,7 +223,7 @@ impl Scheduler {
             && let Some(work) = self.work(reader)
             && work.is_polling
         {
-            tracing::warn!(%error, "a fetch has failed: the processor waits for the next one");
+            tracing::warn!(%error, "a fetch failed: the processor waits for the next one");
             work.is_polling = false;
             return;
         }
@@ -253,7 +253,7 @@ impl Scheduler {
     pub(super) fn stop(&mut self, result: Result<()>, now: Instant) {
         match (&self.ending, result) {
             (Some(Err(_)), Err(error)) => {
-                tracing::warn!(%error, "the processor has another error while it stops");
+                tracing::warn!(%error, "another error occurred while the processor was stopping");
             }
             (Some(Err(_)), Ok(())) => {}
             (_, result) => self.ending = Some(result),
@@ -436,22 +436,22 @@ impl Scheduler {
         if let Some(pause) =
             self.rules.retry.pause_after(attempts, &mut self.rng).filter(|_| !error.is_permanent())
         {
-            tracing::info!(%partition, offset, attempts, %error, "a handler has failed: retrying in {pause:?}");
+            tracing::info!(%partition, offset, attempts, %error, "a handler failed: retrying in {pause:?}");
             return self.delay(id, TaskKind::Handler(CallKind::AfterFailure), now + pause);
         }
         let reason = match &self.rules.dead_letter_topic {
             None => "the processor has no dead-letter topic",
             // A pattern can match the dead-letter topic. The record would then circle for ever.
-            Some(topic) if *topic == partition.topic => "it is in the dead-letter topic already",
+            Some(topic) if *topic == partition.topic => "it is already in the dead-letter topic",
             Some(topic) => {
-                tracing::warn!(%partition, offset, attempts, %error, "a record goes to the dead-letter topic {topic}");
+                tracing::warn!(%partition, offset, attempts, %error, "sending a record to the dead-letter topic {topic}");
                 job.dead_letter =
                     Some(Box::new(PendingDeadLetter { message: error.to_string(), failed_writes: 0 }));
                 return self.queues.dead_letters.push_back(id);
             }
         };
         let text = format!(
-            "the record at offset {offset} of {partition} has failed in attempt {attempts}, and {reason}: {error}"
+            "the record at offset {offset} of {partition} failed on attempt {attempts}, and {reason}: {error}"
         );
         let error = Error::other(text).at(partition).at_offset(offset);
         self.give_up(id, error, now);
@@ -470,7 +470,7 @@ impl Scheduler {
         }
         let topic = self.rules.dead_letter_topic.as_ref().map_or("", Arc::as_ref);
         let context = format!(
-            "the record at offset {offset} of {partition} has failed ({}), and cannot be written to the dead-letter topic `{topic}`",
+            "the record at offset {offset} of {partition} failed ({}), and cannot be written to the dead-letter topic `{topic}`",
             pending.message
         );
         let error = error.context(context).at(partition).at_offset(offset);
@@ -553,7 +553,7 @@ impl Scheduler {
                 continue;
             }
             self.actions.push_back(Action::Cancel(id));
-            let text = format!("the handler has timed out after {timeout:?}");
+            let text = format!("the handler timed out after {timeout:?}");
             let error = if timer.running_clock(timeout) == WaitCause::Dependency {
                 HandlerError::unavailable(text)
             } else {
@@ -599,7 +599,8 @@ impl Scheduler {
             {
                 if work.window.first() < work.started_until {
                     let offset = work.window.oldest().map(|job| job.record.offset);
-                    tracing::warn!(%partition, offset, "a record is not finished in time: it comes again, with all later ones");
+                    tracing::warn!(%partition, offset, "a record was not finished in time: it will be redelivered, together with all later \
+                         records");
                 }
                 let Rules { commit_timeout, revoked_commit_timeout, .. } = self.rules;
                 let deadline = now + if work.is_revoked { revoked_commit_timeout } else { commit_timeout };
@@ -609,11 +610,10 @@ impl Scheduler {
             }
             WorkPhase::Committing { deadline, .. } if now >= deadline => {
                 work.phase = WorkPhase::Done;
-                let text =
-                    format!("the coordinator has not confirmed the last commit of {partition} in time");
+                let text = format!("the coordinator did not confirm the last commit of {partition} in time");
                 let error = Error::new(ErrorKind::Timeout, Fault::Environment, text).at(partition);
                 if work.is_revoked {
-                    tracing::warn!(%error, "finished records may come again");
+                    tracing::warn!(%error, "finished records may be redelivered");
                 } else {
                     self.stop(Err(error), now);
                 }
@@ -655,7 +655,7 @@ impl Scheduler {
                 work.phase = WorkPhase::Committing { send_at: now + COMMIT_BACKOFF, deadline }
             }
             CommitFailure::PartitionGone => {
-                tracing::warn!(%error, "the last commit of a partition has failed");
+                tracing::warn!(%error, "the last commit of a partition failed");
             }
             CommitFailure::Permanent => self.stop(Err(error), now),
         }

@@ -173,7 +173,7 @@ impl<F: Future> TaskPool<F> {
     pub(super) fn cancel(&mut self, index: usize) {
         // The task's result is decided already. A panic of its destructors must not keep the others from their commit.
         if catch_unwind(AssertUnwindSafe(|| self.futures[index].set(None))).is_err() {
-            tracing::warn!("a handler has panicked while it was dropped");
+            tracing::warn!("a handler panicked while it was being dropped");
         }
     }
 }

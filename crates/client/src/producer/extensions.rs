@@ -92,7 +92,7 @@ impl BatchObserver for Interceptors {
             for interceptor in &self.0 {
                 let call = || interceptor.on_acknowledgement(&info, outcome.as_ref());
                 if catch_unwind(AssertUnwindSafe(call)).is_err() {
-                    tracing::warn!(?interceptor, "a producer's interceptor has panicked");
+                    tracing::warn!(?interceptor, "a producer's interceptor panicked");
                 }
             }
         }

@@ -228,7 +228,7 @@ impl TransactBatch<'_> {
             return Ok(TransactionOutcome::Committed);
         };
         span.record("outcome", "aborted");
-        tracing::warn!(parent: span, %cause, "the transaction was aborted: its records are read again");
+        tracing::warn!(parent: span, %cause, "the transaction was aborted: its records will be redelivered");
         Ok(TransactionOutcome::Aborted(TransactionError::Abortable(cause).into()))
     }
 }

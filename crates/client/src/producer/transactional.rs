@@ -149,7 +149,7 @@ impl TransactionalProducer {
             Some(false) => Ok(PreparedOutcome::Aborted),
             None if self.keeps_prepared => Ok(PreparedOutcome::NothingPrepared),
             None => {
-                let text = "no transaction is prepared: without `keep_prepared`, `build` aborts that of an earlier producer";
+                let text = "no transaction is prepared: without `keep_prepared`, `build` aborts an earlier producer's transaction";
                 Err(Error::new(ErrorKind::Config, Fault::Caller, text))
             }
         }
@@ -185,7 +185,7 @@ impl TransactionalProducer {
         let ended = shared.client().until(deadline, self.handle.finish_abandoned()).await;
         shared.begin_close(deadline);
         driver.ended().await;
-        let text = || format!("close has timed out after {timeout:?} waiting for the end of a transaction");
+        let text = || format!("close timed out after {timeout:?} waiting for the end of a transaction");
         Ok(ended.ok_or_else(|| Error::new(ErrorKind::Timeout, Fault::Environment, text()))??)
     }
 }

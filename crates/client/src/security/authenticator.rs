@@ -126,7 +126,7 @@ async fn oauthbearer(tokens: &TokenCache, exchange: &mut SaslExchange) -> Securi
     }
     tokens.note_refusal(&current);
     let status = oauthbearer::error_status(&reply).unwrap_or_default();
-    let reason = format!("the broker has refused the token with the status `{status:.100}`");
+    let reason = format!("the broker rejected the token with the status `{status:.100}`");
     let acknowledgement = token(oauthbearer::ERROR_ACKNOWLEDGEMENT.to_vec().into());
     exchange.send(SaslToken { hint: Some(reason.clone()), ..acknowledgement }).await?;
     Err(SecurityError::new(reason))

@@ -101,7 +101,7 @@ impl SecuritySettings {
         let protocol = named.unwrap_or(implied);
         if (implied.has_tls() && !protocol.has_tls()) || (implied.has_sasl() && !protocol.has_sasl()) {
             let text = format!(
-                "security.protocol={protocol} contradicts `ClientConfig::tls` or `ClientConfig::sasl`: leave it out"
+                "security.protocol={protocol} contradicts `ClientConfig::tls` or `ClientConfig::sasl`: remove it"
             );
             return Err(SecurityError::new(text));
         }

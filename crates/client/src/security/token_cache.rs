@@ -115,15 +115,15 @@ impl TokenCache {
         // In its own task, a panic of the provider does not end the refreshes.
         let Token { bearer, extensions } = tokio::spawn(timeout(limit, self.provider.fetch()))
             .await
-            .map_err(|_| SecurityError::new("the provider has panicked"))?
+            .map_err(|_| SecurityError::new("the provider panicked"))?
             .map_err(|_| {
-                SecurityError::retriable(format!("the provider has not answered within {limit:?}"))
+                SecurityError::retriable(format!("the provider did not respond within {limit:?}"))
             })??;
         let response = InitialResponse { authzid: String::new(), token: bearer.value, extensions };
         response.validate()?;
         if let Ok(age) = bearer.expires_at.elapsed() {
             let text =
-                format!("the new token has expired {} s ago: check its source and the clock", age.as_secs());
+                format!("the new token expired {} s ago: check its source and the clock", age.as_secs());
             return Err(SecurityError::new(text));
         }
         Ok(CachedToken {
@@ -191,10 +191,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn provider_is_called_again_after_a_panic() {
         let cache = start(|call| if call == 1 { panic!("a bug in the provider") } else { Ok(()) });
-        assert_eq!(
-            cache.token().await.unwrap_err().to_string(),
-            "cannot get a token: the provider has panicked"
-        );
+        assert_eq!(cache.token().await.unwrap_err().to_string(), "cannot get a token: the provider panicked");
         sleep(Duration::from_secs(2)).await;
         assert_eq!(number(&cache).await, 2);
     }

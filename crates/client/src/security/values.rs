@@ -70,7 +70,9 @@ impl SettingValues {
                 } else {
                     format!(", or use one of {}", known.join(", "))
                 };
-                SecurityError::new(format!("this client cannot load Java classes: leave it out{built_in}"))
+                SecurityError::new(format!(
+                    "this client cannot load Java classes: remove the setting{built_in}"
+                ))
             })
         })
     }

@@ -90,7 +90,7 @@ async fn security_29_records_continue_after_a_second_login() {
     let producer = Producer::builder(broker.at("SASL_SSL").tls(trust()).sasl(ada())).build().unwrap();
     let mut offsets = 0..;
     let produce = async {
-        while !log().contains("logging in again") {
+        while !log().contains("re-authenticating") {
             assert_eq!(send(&producer).await.unwrap(), offsets.next());
         }
     };

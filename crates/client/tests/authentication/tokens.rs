@@ -83,7 +83,7 @@ async fn security_22_error_of_the_provider_reaches_the_caller() {
     let broker = accepting_broker().await;
     for (sasl, expected) in [
         (Sasl::oauthbearer(async || Err("vault is sealed".into())), "cannot get a token: vault is sealed"),
-        (Sasl::oauthbearer(async || Ok(Token::new(MARKER, SystemTime::now() - HOUR))), "has expired"),
+        (Sasl::oauthbearer(async || Ok(Token::new(MARKER, SystemTime::now() - HOUR))), "token expired"),
         (
             Sasl::oauthbearer(async || Ok(Token::unsecured_for_tests("ada", HOUR).extension("1", "v"))),
             "only letters",

@@ -196,7 +196,7 @@ async fn doctor_02_each_wrong_security_setting_has_its_finding() -> TestResult {
         let report = patient(config).run().await?;
         assert_findings(&report, &[(code, text)]);
         assert_eq!(report.endpoints[0].failure.as_ref().map(|failure| failure.step), Some(step));
-        assert_eq!(report.skipped[0].check, "metadata, partitions and rights");
+        assert_eq!(report.skipped[0].check, "metadata, partitions and permissions");
     }
     Ok(())
 }
@@ -234,7 +234,7 @@ async fn doctor_02_certificates_that_end_soon_are_advice() -> TestResult {
         Tls::new().ca_pem(ca.certificate()).identity_pem(client.certificate, client.key.expose().as_str());
     let report = patient(ClientConfig::new(broker.address().to_string()).tls(tls)).run().await?;
     let text = format!(
-        "CN=ada of this client: it ends in 5 days; CN=broker of {}: it ends in 9 days",
+        "CN=ada of this client: it expires in 5 days; CN=broker of {}: it expires in 9 days",
         broker.address()
     );
     assert_findings(&report, &[(Code::CertificateEndsSoon, &text)]);

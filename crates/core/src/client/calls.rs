@@ -12,7 +12,7 @@ use crate::signal::Signal;
 use crate::sync::{AtomicUsize, Mutex, OnceLock, Ordering, oneshot};
 
 pub(crate) fn queue_full(limit: usize) -> Error {
-    let text = format!("{limit} requests are waiting already");
+    let text = format!("{limit} requests are already waiting");
     Error::new(ErrorKind::BufferFull, Fault::Environment, text).retriable(true)
 }
 

@@ -168,7 +168,7 @@ impl ClientCore {
         submitted.held_response = Some((node, response));
         self.unsent.retry_later(
             *submitted,
-            "it has refused the request, but may no longer be the coordinator",
+            "it rejected the request, but may no longer be the coordinator",
             now,
         );
     }

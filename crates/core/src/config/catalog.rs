@@ -96,7 +96,7 @@ pub(crate) fn check_setting(
     };
     let key = name.to_owned();
     if name == "partitioner.class" {
-        let advice = "The client cannot load Java classes. Leave it out for Kafka's default.";
+        let advice = "The client cannot load Java classes. Remove the setting to use Kafka's default.";
         return Err(ConfigError::Unsupported { key, value: value.to_owned(), advice });
     }
     if name == "bootstrap.servers" {

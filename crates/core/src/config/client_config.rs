@@ -144,7 +144,7 @@ impl ClientConfig {
     /// [`ConfigError::Conflict`] if `bootstrap.servers` is empty.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.bootstrap.is_empty() {
-            let text = "`bootstrap.servers` is empty: name at least one broker as host:port";
+            let text = "`bootstrap.servers` is empty: list at least one broker as host:port";
             return Err(ConfigError::Conflict(text.to_owned()));
         }
         Ok(())

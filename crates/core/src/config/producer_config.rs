@@ -291,7 +291,7 @@ impl ProducerConfig {
         }
         if self.idempotence && self.acks != Acks::All {
             return conflict(format!(
-                "`enable.idempotence=true` needs `acks=all`, but acks={}: set `enable.idempotence=false` to go without",
+                "`enable.idempotence=true` needs `acks=all`, but acks={}: set `enable.idempotence=false` to produce without idempotence",
                 self.acks
             ));
         }

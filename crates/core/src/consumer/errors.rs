@@ -17,7 +17,7 @@ pub(crate) fn partition_refused(partition: &TopicPartition, code: ErrorCode) -> 
 
 /// The leader cannot read its log. The consumer keeps fetching.
 pub(crate) fn corrupt_message(partition: &TopicPartition, offset: i64) -> Error {
-    let text = format!("the fetch of {partition} at offset {offset} has failed, and will be retried");
+    let text = format!("the fetch of {partition} at offset {offset} failed and will be retried");
     Error::from_code(ErrorCode::CORRUPT_MESSAGE).at(partition).at_offset(offset).context(text)
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn topic_deleted(partition: &TopicPartition) -> Error {
 
 pub(crate) fn topic_recreated(partition: &TopicPartition) -> Error {
     let text = format!(
-        "topic {} was deleted and created again: the position in {partition} is lost, and auto.offset.reset is `none`",
+        "topic {} was deleted and recreated: the position in {partition} is lost, and auto.offset.reset is `none`",
         partition.topic
     );
     Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition)
@@ -71,7 +71,7 @@ pub(crate) fn topic_recreated(partition: &TopicPartition) -> Error {
 
 pub(crate) fn nothing_committed(partition: &TopicPartition, group: &str) -> Error {
     let text = format!(
-        "group `{group}` has committed no offset of {partition}, and auto.offset.reset is `none`: set it to `earliest` or `latest`"
+        "group `{group}` has no committed offset for {partition}, and auto.offset.reset is `none`: set it to `earliest` or `latest`"
     );
     Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition).with_advice(Advice::Seek)
 }
@@ -125,14 +125,14 @@ pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
 
 /// The offset is of a deleted topic. It would skip records of the new topic with that name.
 pub(crate) fn commit_of_deleted_topic(partition: &TopicPartition) -> Error {
-    let text =
-        format!("the offset of {partition} was not committed: the topic was deleted and created again");
+    let text = format!("the offset of {partition} was not committed: the topic was deleted and recreated");
     Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
 }
 
 pub(crate) fn commit_unconfirmed(partition: &TopicPartition) -> Error {
     let text = format!(
-        "the offset of {partition} may not be committed: the coordinator's response lacks the partition"
+        "the offset of {partition} may not have been committed: the coordinator's response lacks the \
+         partition"
     );
     Error::new(ErrorKind::Corrupt, Fault::Peer, text).at(partition)
 }
@@ -148,7 +148,7 @@ pub(crate) fn offset_refused(partition: &TopicPartition, code: ErrorCode) -> Err
 
 /// The commit has not succeeded within default.api.timeout.ms.
 pub(crate) fn commit_timed_out(waited: Duration, cause: &str, cluster: &Cluster) -> Error {
-    let text = format!("the commit has timed out after {} ms: {cause}", waited.as_millis());
+    let text = format!("the commit timed out after {} ms: {cause}", waited.as_millis());
     Error::new(ErrorKind::of_timeout(cluster), Fault::Environment, text).retriable(true)
 }
 
@@ -180,8 +180,8 @@ pub(crate) fn join_failed(group: &str, failure: RequestFailure) -> Error {
 /// The coordinator passes subscriptions and assignments on without reading them, so the fault is that of the member that wrote them.
 pub(crate) fn undecodable_member_data(group: &str, member_id: &str, what: &str, cause: DecodeError) -> Error {
     let text = format!(
-        "cannot join group `{group}`: member `{member_id}` has sent {what} that cannot be decoded: {cause}. Stop that client, or give \
-         it another `group.id`"
+        "cannot join group `{group}`: member `{member_id}` sent {what} that cannot be decoded: {cause}. \
+         Stop that client, or give it another `group.id`"
     );
     Error::from(cause).with_text(text)
 }
@@ -190,7 +190,7 @@ pub(crate) fn undecodable_member_data(group: &str, member_id: &str, what: &str, 
 /// other without end.
 pub(crate) fn member_refused(group: &str, code: ErrorCode, message: Option<&str>) -> Error {
     let message = message.unwrap_or(code.message()).trim_end_matches('.');
-    let text = format!("group `{group}` refuses this member: {code}: {message}{}", group_advice(code));
+    let text = format!("group `{group}` rejected this member: {code}: {message}{}", group_advice(code));
     Error::of_code(code, text).fatal(code == ErrorCode::FENCED_INSTANCE_ID)
 }
 
@@ -218,7 +218,7 @@ pub(crate) fn share_member_refused(group: &str, code: ErrorCode, message: Option
     let message = message.unwrap_or(code.message()).trim_end_matches('.');
     Error::of_code(
         code,
-        format!("share group `{group}` refuses this member: {code}: {message}{}", share_advice(code)),
+        format!("share group `{group}` rejected this member: {code}: {message}{}", share_advice(code)),
     )
 }
 

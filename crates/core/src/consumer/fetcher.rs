@@ -144,7 +144,7 @@ impl Fetcher {
             return;
         }
         if self.config.reset_lookup().is_some() {
-            tracing::warn!(%partition, "the topic was deleted and created again: resetting the position");
+            tracing::warn!(%partition, "the topic was deleted and recreated: resetting the position");
             turn.state.subscription.await_reset(partition);
             turn.poll_again = true;
         } else {
@@ -520,7 +520,7 @@ impl RequestManager<ConsumerState> for Fetcher {
                     return;
                 }
                 if node.failures == WARN_AFTER_FAILURES {
-                    tracing::warn!(node = id, error = %failure, "fetches keep failing although they have become smaller: does a proxy close the connection at a response with a large batch?");
+                    tracing::warn!(node = id, error = %failure, "fetches keep failing even at a smaller size: check whether a proxy closes connections that carry a large batch");
                 }
                 (failure.into(), false)
             }

@@ -26,7 +26,7 @@ impl MissingTopics {
         if let Some(answered_at) = metadata.missing_topic_answered_at(topic)
             && !self.since.contains_key(topic)
         {
-            tracing::warn!(%topic, "the topic does not exist; the consumer reads it when it is created");
+            tracing::warn!(%topic, "the topic does not exist; the consumer will read it once it is created");
             self.since.insert(Arc::clone(topic), answered_at);
         }
     }

@@ -110,8 +110,8 @@ impl Metadata {
             self.publish();
         } else if self.bootstrap.other_cluster.is_none() {
             let text: Arc<str> = format!(
-                "{} leads to cluster `{id}`, not to cluster `{expected}`: the client waits for its own brokers, and changes the \
-                 cluster only if all of `bootstrap.servers` lead to the new one",
+                "{} leads to cluster `{id}`, not to cluster `{expected}`: the client waits for its own \
+                 brokers, and switches clusters only if all of `bootstrap.servers` lead to the new one",
                 network.address(node)
             )
             .into();

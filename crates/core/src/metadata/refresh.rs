@@ -86,9 +86,9 @@ impl fmt::Display for RefreshReason {
             Self::Unresponsive(node) => write!(f, "{node} does not answer"),
             Self::UnknownLeader => f.write_str("partition without leader"),
             Self::Stale(code) => write!(f, "answered {}", code.name()),
-            Self::ResponseError(code) => write!(f, "last answer had {}", code.name()),
-            Self::OlderEpoch => f.write_str("last answer had an older leader epoch"),
-            Self::OtherTopicId => f.write_str("last answer had another topic id"),
+            Self::ResponseError(code) => write!(f, "last response had {}", code.name()),
+            Self::OlderEpoch => f.write_str("last response had an older leader epoch"),
+            Self::OtherTopicId => f.write_str("last response had another topic id"),
             Self::NewerEpoch => f.write_str("newer leader epoch seen"),
             Self::Requested => f.write_str("requested"),
         }

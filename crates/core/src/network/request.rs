@@ -271,7 +271,7 @@ impl Error {
 fn controller_advice(api: ApiKey, broker_versions: &str) -> &'static str {
     let is_controller =
         matches!(api, ApiKey::Metadata | ApiKey::FindCoordinator) && broker_versions == "none";
-    if is_controller { "; this is probably the port of a controller: use that of a broker" } else { "" }
+    if is_controller { "; this is probably the port of a controller: use a broker's port" } else { "" }
 }
 
 /// A request that is valid only in some versions.

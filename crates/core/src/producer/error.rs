@@ -17,7 +17,7 @@ use crate::error::{Error, ErrorKind};
 pub enum AppendError {
     /// The record is too large for the configuration (Kafka: `RecordTooLargeException`). An error of the caller.
     #[error(
-        "a record of {size} bytes is larger than `{setting}` ({limit} bytes): send less, or raise `{setting}`"
+        "a record of {size} bytes is larger than `{setting}` ({limit} bytes): send smaller records, or raise `{setting}`"
     )]
     RecordTooLarge {
         /// The maximum size of the record in a batch, header included, in bytes.
@@ -28,7 +28,7 @@ pub enum AppendError {
         setting: &'static str,
     },
     /// The partition does not exist. An error of the caller, unless the topic was deleted and created again with fewer partitions.
-    #[error("partition {partition} of topic {topic} does not exist: valid are [0, {count})")]
+    #[error("partition {partition} of topic {topic} does not exist: valid partitions are [0, {count})")]
     UnknownPartition {
         /// The topic.
         topic: Arc<str>,
@@ -42,8 +42,8 @@ pub enum AppendError {
     NegativeTimestamp(i64),
     /// No memory was free within max.block.ms (Kafka: `BufferExhaustedException`). The brokers are slower than the producer.
     #[error(
-        "the buffer is full: no {needed} of {total} bytes of `buffer.memory` became free within {waited:?}; \
-         the brokers are slower than the producer"
+        "the buffer is full: could not allocate {needed} of the {total} bytes of `buffer.memory` within \
+         {waited:?}; the brokers are slower than the producer"
     )]
     BufferFull {
         /// The requested bytes.
@@ -159,7 +159,7 @@ pub enum ProduceError {
     },
     /// The topic was deleted and created again without this partition. The former topic may have had the record.
     #[error(
-        "{topic}-{partition}: the partition no longer exists: the topic was deleted and created again with the partitions [0, {count})"
+        "{topic}-{partition}: the partition no longer exists: the topic was deleted and recreated with the partitions [0, {count})"
     )]
     PartitionDeleted {
         /// The topic.
@@ -187,7 +187,7 @@ pub enum ProduceError {
     #[error("transaction aborted before this record was acknowledged")]
     TransactionAborted,
     /// The connection has failed and `retries` is used up. The broker may have written the batch.
-    #[error("{topic}-{partition}: {cause}; no retry is left")]
+    #[error("{topic}-{partition}: {cause}; retries are exhausted")]
     Disconnected {
         /// The topic.
         topic: Arc<str>,
@@ -356,7 +356,7 @@ fn suffix(message: &Option<Arc<str>>) -> String {
 
 fn advice(code: ErrorCode) -> &'static str {
     if code == ErrorCode::MESSAGE_TOO_LARGE {
-        "; send less, or raise the topic's `max.message.bytes`"
+        "; send smaller records, or raise the topic's `max.message.bytes`"
     } else {
         ""
     }

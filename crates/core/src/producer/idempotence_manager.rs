@@ -113,7 +113,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                 turn.client.retry(completion, code, turn.now);
             }
             code => {
-                let cause = format!("the broker has returned no producer id: {code}: {}", code.message());
+                let cause = format!("the broker returned no producer id: {code}: {}", code.message());
                 turn.state.fail(ProduceError::Fatal { code: Some(code), cause: cause.into() });
             }
         }

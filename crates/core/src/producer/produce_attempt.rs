@@ -153,7 +153,7 @@ impl PartitionState {
         let sealed = batch.seal(context.pool, context.state.is_transactional());
         match sealed.and_then(|_| batch.split(target, context.compression_level, context.pool)) {
             Ok(pieces) => {
-                tracing::debug!(?self.queue, size, pieces = pieces.len(), "the batch was too large: split");
+                tracing::debug!(?self.queue, size, pieces = pieces.len(), "the batch was too large and was split");
                 pieces.into_iter().for_each(|piece| self.requeue(piece));
             }
             Err(error) => {
@@ -282,7 +282,7 @@ fn invalid_records(
 fn fatal_error(code: Option<ErrorCode>) -> ProduceError {
     let cause = match code {
         Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => NOT_AUTHORIZED,
-        _ => "another producer with the same id has a newer epoch: this one is fenced off",
+        _ => "another producer with the same id has a newer epoch: this one is fenced",
     };
     ProduceError::Fatal { code, cause: cause.into() }
 }

@@ -22,7 +22,7 @@ fn consumer_warns_once_when_it_cannot_read() {
         harness.disconnect(1, "connection reset");
     };
     let cases = [
-        (delete_topic, "the topic does not exist; the consumer reads it when it is created"),
+        (delete_topic, "the topic does not exist; the consumer will read it once it is created"),
         (
             kill_broker,
             "cannot reach any known broker, nor a bootstrap address: cannot connect to b1:9092: connection refused",

@@ -87,7 +87,7 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
                 None if loads.len() >= ENTRIES_MAX => {
                     return Err(Error::new(
                         ErrorKind::Unavailable,
-                        "too many requests wait for the schema registry",
+                        "too many requests are waiting for the schema registry",
                     ));
                 }
                 None => {

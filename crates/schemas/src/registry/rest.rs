@@ -192,14 +192,14 @@ fn interpret<T: DeserializeOwned>(
     let failure = |kind, text: &str| Error::new(kind, format_args!("the schema registry at {server} {text}"));
     let not_a_registry = || {
         Error::foreign_response(format_args!(
-            "the schema registry at {server} has responded to {path} with HTTP {status}, but not like a registry: check its URL"
+            "the schema registry at {server} responded to {path} with HTTP {status}, but not like a registry: check its URL"
         ))
     };
     if (200..300).contains(&status) {
         if !response.is_complete && matches!(body.first(), Some(b'{' | b'[')) {
             return Err(failure(
                 ErrorKind::InvalidSchema,
-                &format!("has sent more than {RESPONSE_BYTES_MAX} bytes"),
+                &format!("sent more than {RESPONSE_BYTES_MAX} bytes"),
             ));
         }
         return serde_json::from_slice(body).map_err(|_| not_a_registry());
@@ -210,7 +210,7 @@ fn interpret<T: DeserializeOwned>(
     });
     let kind = match (status, refusal.map(|refusal| refusal.error_code)) {
         (401 | 403 | 407, _) => {
-            let text = format!("has denied the request: {reason}. Check `basic.auth.user.info` or the token");
+            let text = format!("denied the request: {reason}. Check `basic.auth.user.info` or the token");
             return Err(failure(ErrorKind::Denied, &text));
         }
         (408 | 429 | 500.., _) => {

@@ -65,7 +65,7 @@ pub fn explain_to_server(error: &io::Error) -> String {
             format!("the client's certificate is refused: {}", explain_certificate(error))
         }
         Some(Error::NoCertificatesPresented) => {
-            "the client has sent no certificate: it needs one from a CA in ssl.truststore.location".to_owned()
+            "the client sent no certificate: it needs one from a CA in ssl.truststore.location".to_owned()
         }
         Some(Error::PeerIncompatible(
             PeerIncompatible::NoSignatureSchemesInCommon | PeerIncompatible::NoCipherSuitesInCommon,
@@ -95,11 +95,11 @@ fn explain_alert(alert: AlertDescription) -> String {
                 .to_owned()
         }
         Alert::HandshakeFailure | Alert::InsufficientSecurity => format!(
-            "has refused the handshake: check ssl.enabled.protocols, ssl.cipher.suites and the client certificate, and that \
-             the server's key is {SUPPORTED_KEYS}"
+            "refused the handshake: check ssl.enabled.protocols, ssl.cipher.suites and the client \
+             certificate, and that the server's key is {SUPPORTED_KEYS}"
         ),
-        Alert::ProtocolVersion => "has refused the handshake: check ssl.enabled.protocols".to_owned(),
-        _ => "has ended the connection".to_owned(),
+        Alert::ProtocolVersion => "refused the handshake: check ssl.enabled.protocols".to_owned(),
+        _ => "closed the connection".to_owned(),
     }
 }
 
@@ -114,7 +114,7 @@ fn explain_certificate(error: &CertificateError) -> String {
         }
         CertificateError::BadEncoding => "it is damaged: issue it again".to_owned(),
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("it has expired at {}: renew it", date(*not_after))
+            format!("it expired at {}: renew it", date(*not_after))
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
             format!("it is not valid before {}: check the clocks", date(*not_before))
@@ -150,7 +150,7 @@ impl RefusedChain<'_> {
                 else {
                     return CertificateError::ExpiredContext { time, not_after };
                 };
-                format!("its CA {ca} has expired at {}: renew that CA in the chain", date(not_after))
+                format!("its CA {ca} expired at {}: renew that CA in the chain", date(not_after))
             }
             Reason::CertNotValidYet { time, not_before } => {
                 let Some(ca) = self.ca_with_date(not_before).filter(|_| own_dates.is_some_and(|own| time >= own[0]))
@@ -197,7 +197,7 @@ impl RefusedChain<'_> {
                     return CertificateError::UnknownIssuer;
                 };
                 format!(
-                    "{} in its chain is no CA: issue that certificate again with basicConstraints=CA:TRUE and keyUsage=keyCertSign",
+                    "{} in its chain is not a CA: issue that certificate again with basicConstraints=CA:TRUE and keyUsage=keyCertSign",
                     issuer.subject_name
                 )
             }

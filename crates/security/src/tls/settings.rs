@@ -232,7 +232,8 @@ fn one_of(value: &str, valid: &[&'static str]) -> Result<&'static str> {
 fn jvm_default(value: &str, default: &str) -> Result<()> {
     if !value.is_empty() && value != default {
         bail!(
-            "this names a class or an algorithm of the JVM, and only its default is supported: leave it out"
+            "this names a class or an algorithm of the JVM, and only its default is supported: remove the \
+             setting"
         );
     }
     Ok(())

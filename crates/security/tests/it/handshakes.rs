@@ -110,7 +110,7 @@ fn security_05_certificate_in_the_truststore_is_accepted() {
             let connect = |year, host, key| connect(&client_in(year, &settings), host, &server(&[name, key]));
             connect(2100, "localhost", "leaf.key").expect(name);
             assert_error(connect(2100, "other", "leaf.key"), "the name `other` does not match");
-            assert_error(connect(2300, "localhost", "leaf.key"), "it has expired at 21");
+            assert_error(connect(2300, "localhost", "leaf.key"), "it expired at 21");
             assert_error(connect(2000, "localhost", "leaf.key"), "it is not valid before 20");
             assert_error(connect(2100, "localhost", "rsa-2048.key"), "certificate is refused");
         }

@@ -95,8 +95,8 @@ fn security_58_constraints_hold_for_version_1_and_ca_true() {
         ("ca-true-constrained", "the nameConstraints of its CA do not allow"),
         ("ca-true-critical", "has a critical extension"),
         ("version-1-too-deep", "more CAs than the pathlen"),
-        ("version-1-of-user", "`user` in its chain is no CA"),
-        ("version-1-of-expired-ca", "its CA `short-lived` has expired at 20"),
+        ("version-1-of-user", "`user` in its chain is not a CA"),
+        ("version-1-of-expired-ca", "its CA `short-lived` expired at 20"),
     ] {
         assert_error(connect_with("TLSv1.3", &server_with(name, "p256")), expected);
         assert!(verify(chain("cas"), &chain(name), 2100).is_err(), "{name}");

@@ -103,10 +103,10 @@ fn security_39_forged_tokens_are_refused() {
     for (token, expected) in [
         (unsecured_jwt(&claims()), "supported algorithm"),
         (with_part(0, r#"{"alg":"HS256","kid":"first"}"#), "supported algorithm"),
-        (with_part(1, &claims().to_string().replace("ada", "admin")), "fits no key"),
-        (with_part(2, ""), "fits no key"),
-        (with_part(2, &"\0".repeat(64)), "fits no key"),
-        (ProviderKey::new("first").sign(&claims()), "fits no key"),
+        (with_part(1, &claims().to_string().replace("ada", "admin")), "does not match any key"),
+        (with_part(2, ""), "does not match any key"),
+        (with_part(2, &"\0".repeat(64)), "does not match any key"),
+        (ProviderKey::new("first").sign(&claims()), "does not match any key"),
         ("opaque".into(), "not a JWT"),
     ] {
         let reason = TestConnection::to(&listener).bearer(&token).unwrap_err();
@@ -133,7 +133,7 @@ fn security_39_only_a_successful_refresh_removes_a_key() {
     std::fs::write(&file, "{").unwrap();
     log_in_later().unwrap();
     ProviderKey::new("second").publish(&file);
-    assert!(log_in_later().unwrap_err().contains("fits no key"));
+    assert!(log_in_later().unwrap_err().contains("does not match any key"));
 }
 
 #[test]

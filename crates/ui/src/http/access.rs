@@ -158,7 +158,7 @@ impl Access {
         {
             Ok(None)
         } else {
-            let message = "the token is missing or wrong: open the link that `milena ui` has printed";
+            let message = "the token is missing or wrong: open the link that `milena ui` printed";
             Err(ApiError::new(StatusCode::UNAUTHORIZED, message))
         }
     }

@@ -81,7 +81,7 @@ fn cases(kafka: &RealKafka) -> Result<Vec<Case>> {
         ("gssapi-cache", tls("GSSAPI").sasl(Sasl::gssapi("kafka")), None),
         ("other-ca", plaintext("SSL").tls(Tls::new().ca_file("other-ca.pem")), Some("no trusted CA")),
         ("other-name", by_address.tls(ca()), Some("`127.0.0.1` does not match")),
-        ("expired-broker", tls("EXPIRED"), Some("has expired")),
+        ("expired-broker", tls("EXPIRED"), Some("expired at")),
         ("no-certificate", tls("MUTUAL"), Some("requires a client certificate")),
         ("no-certificate-1.2", tls("MUTUAL").set("ssl.protocol", "TLSv1.2"), Some("client certificate")),
         ("other-certificate", mutual("stranger.pem"), Some("client certificate")),

@@ -88,7 +88,8 @@ impl ControllerChannelManager {
                 tracing::error!(
                     broker = id,
                     listener = self.listener,
-                    "the broker has no inter-broker listener: it gets no roles and metadata"
+                    "the broker has no inter-broker listener: it will not receive LeaderAndIsr or \
+                     UpdateMetadata requests"
                 );
                 continue;
             };

@@ -117,13 +117,13 @@ pub(crate) enum RegistryError {
         epoch: i64,
     },
     /// There are no unused producer ids.
-    #[error("all producer ids are used")]
+    #[error("all producer ids are exhausted")]
     NoProducerIds,
     /// There is already a controller.
     #[error("broker {} is already the controller, with epoch {}", .0.id, .0.epoch)]
     ControllerExists(ControllerInfo),
     /// The request is from an old controller.
-    #[error("controller epoch {epoch} is old: the current one is {current}")]
+    #[error("controller epoch {epoch} is stale: the current one is {current}")]
     StaleControllerEpoch {
         /// The controller epoch in the request.
         epoch: i32,

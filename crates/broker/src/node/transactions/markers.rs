@@ -53,7 +53,8 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
                 };
                 if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
                     let error = results.get(partition).unwrap_or(&ErrorCode::LEADER_NOT_AVAILABLE);
-                    tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a marker: the id is blocked until a retry succeeds");
+                    tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a transaction marker: the transactional id is blocked until a retry \
+                         succeeds");
                 }
             }
             Err(_) if broker.transactions.is_deposed(&decided) => return,

@@ -501,7 +501,7 @@ impl Partition {
             if end < high_watermark {
                 tracing::warn!(%partition, leader_epoch, old_end, end, high_watermark, "truncating the log below its high watermark: committed records are lost unless the leader has them");
             } else if end < old_end {
-                tracing::info!(%partition, leader_epoch, old_end, end, "truncating the log to the leader's");
+                tracing::info!(%partition, leader_epoch, old_end, end, "truncating the log to match the leader's");
             }
             truncated.map(|()| Changes::default())
         })?;

@@ -13,7 +13,7 @@ pub(crate) fn for_command(error: &milena::Error) -> String {
     error.text_with(|advice| match advice {
         Advice::JoinGroup => Some("Use it with `milena consume -g GROUP`."),
         Advice::JoinShareGroup => Some("Use it with `milena consume --share-group GROUP`."),
-        Advice::UseTransactions => Some("Only `milena produce` has one, so leave the setting out."),
+        Advice::UseTransactions => Some("Only `milena produce` has one, so remove the setting."),
         Advice::Seek => Some("Or choose an offset with -o or `milena groups reset`, and start again."),
         Advice::KeepLocks => Some("Or read the output faster."),
         Advice::Serialize | Advice::Deserialize => Some("For schemas, use --schema-registry."),

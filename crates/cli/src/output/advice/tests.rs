@@ -37,7 +37,7 @@ const OUT_OF_REACH: &[&str] = &[
     "the consumer has no subscription",
     "the consumer has no partition to read",
     "call `unsubscribe` first",
-    "leaders know no committed offsets",
+    "leaders do not store committed offsets",
     // The command configures security only with settings.
     "contradicts `ClientConfig::",
     "`Tls::rustls` cannot be combined",

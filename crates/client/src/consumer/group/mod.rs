@@ -196,7 +196,8 @@ impl GroupConsumer {
         let is_leaving = source == PartitionSource::Assigned && self.control.handle.is_member();
         if is_leaving || ![PartitionSource::None, source].contains(&self.source) {
             return Err(refused(
-                "topic names, a pattern and assigned partitions exclude each other: call `unsubscribe` first",
+                "topic names, a pattern and assigned partitions are mutually exclusive: call `unsubscribe` \
+                 first",
             ));
         }
         self.source = source;
@@ -409,10 +410,8 @@ impl GroupConsumer {
         self.control.handle.close(now + timeout);
         self.driver.ended().await;
         left.unwrap_or_else(|| {
-            let text = format!(
-                "close has timed out after {} ms waiting for {wait_reason}",
-                release_timeout.as_millis()
-            );
+            let text =
+                format!("close timed out after {} ms waiting for {wait_reason}", release_timeout.as_millis());
             Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
         })
     }

@@ -138,7 +138,7 @@ impl ConsumerControl {
         if let Some((partition, _)) = starts.iter().find(|(_, start)| **start == StartAt::Committed) {
             return Err(Error::misuse(
                 partition,
-                "leaders know no committed offsets: call `GroupControl::committed`",
+                "partition leaders do not store committed offsets: call `GroupControl::committed`",
             ));
         }
         let found = self.wait_for(self.handle.find_offsets(starts, self.clock.now() + self.timeout)).await?;

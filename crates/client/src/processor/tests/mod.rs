@@ -341,7 +341,7 @@ fn processor_06_record_without_attempts_ends_the_run() {
     assert_eq!((error.topic(), error.partition(), error.offset()), (Some("t"), Some(0), Some(1)));
     assert_eq!(
         error.to_string(),
-        "the record at offset 1 of t-0 has failed in attempt 2, and the processor has no dead-letter topic: no money"
+        "the record at offset 1 of t-0 failed on attempt 2, and the processor has no dead-letter topic: no money"
     );
 }
 
@@ -393,7 +393,7 @@ fn processor_07_dead_letter_gets_no_dead_letter() {
     let mut play = Play::new(Rules { dead_letter_topic: Some("t".into()), ..rules() }, "a");
     play.fail(0, HandlerError::permanent);
     play.complete_commit(Ok(()));
-    assert!(play.error().to_string().contains("in the dead-letter topic already"));
+    assert!(play.error().to_string().contains("already in the dead-letter topic"));
 }
 
 #[test]

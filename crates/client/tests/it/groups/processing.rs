@@ -195,7 +195,7 @@ async fn processor_06_panic_and_timeout_are_failures_without_a_runtime() -> Test
     let (calls, result) = tokio::task::spawn_blocking(|| run.join()).await?.expect("no panic");
     let error = result.expect_err("offset 1 has used its attempts");
     assert_eq!((calls, error.offset(), committed(&broker).await?), (vec![0, 1, 1, 1], Some(1), Some(1)));
-    assert!(error.to_string().ends_with("the handler has panicked: part of a test"), "{error}");
+    assert!(error.to_string().ends_with("the handler panicked: part of a test"), "{error}");
     broker.shutdown().await?;
     Ok(())
 }
@@ -313,7 +313,7 @@ async fn processor_17_kept_delivery_stops_the_timeout_only_until_its_result() ->
         pending().await
     });
     let error = timeout(LIMIT, run).await?.expect_err("the handler hangs");
-    assert!(error.to_string().contains("the handler has timed out"), "{error}");
+    assert!(error.to_string().contains("the handler timed out"), "{error}");
     broker.shutdown().await?;
     Ok(())
 }

@@ -400,7 +400,7 @@ impl ClassicMembership {
         if !is_temporary(&failure) {
             return self.fail(self.lifecycle.failure(failure), turn);
         }
-        tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer while joining the group");
+        tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no response while joining the group");
         self.forget_unsynced_generation(turn);
         self.repeat_join("the coordinator has not answered", turn);
     }
@@ -460,7 +460,7 @@ impl ClassicMembership {
                 response.error_code
             }
             Err(failure) if is_temporary(&failure) => {
-                tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer to a heartbeat");
+                tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no response to a heartbeat");
                 ErrorCode::NONE
             }
             Err(failure) => return self.handle_failure(failure, turn),

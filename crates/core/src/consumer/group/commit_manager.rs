@@ -307,7 +307,7 @@ impl CommitManager {
         let is_permanent = recovery == CommitRecovery::None;
         let before = self.last_error.replace((error.clone(), recovery));
         if before.is_none_or(|(_, before)| (before == CommitRecovery::None) != is_permanent) {
-            tracing::warn!(group = self.config.group_id, %error, "a commit has failed");
+            tracing::warn!(group = self.config.group_id, %error, "a commit failed");
             if commit.calls.is_empty() && is_permanent {
                 self.channel.fail(error.clone());
             }

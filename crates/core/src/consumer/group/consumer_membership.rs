@@ -278,7 +278,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
         match turn.client.decode::<ConsumerGroupHeartbeatRequest>(&completion, turn.now) {
             Ok(response) => self.handle_heartbeat(response, turn),
             Err(failure) if is_temporary(&failure) => {
-                tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no answer to a heartbeat");
+                tracing::warn!(group = self.lifecycle.config.group_id, %failure, "no response to a heartbeat");
                 self.sends_all_until = turn.now + LATE_HEARTBEAT_TIMEOUT;
                 self.repeat_heartbeat(true, turn);
             }

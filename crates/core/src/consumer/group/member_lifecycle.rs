@@ -126,7 +126,8 @@ impl MemberLifecycle {
         let Some(gap) = self.session.begin_turn(turn.now) else { return };
         tracing::warn!(
             group = self.config.group_id,
-            "the client has not run for {gap:?}: records wait until the coordinator accepts a heartbeat"
+            "the client was suspended for {gap:?}: records are held back until the coordinator accepts a \
+             heartbeat"
         );
         self.channel.allow_reading(Instant::ORIGIN, turn.now);
         turn.state.buffer.take_back_streamed();
@@ -142,7 +143,7 @@ impl MemberLifecycle {
         if has_partitions {
             tracing::warn!(
                 group = self.config.group_id,
-                "the coordinator has answered no heartbeat for {:?}: the partitions are lost",
+                "the coordinator has not responded to heartbeats for {:?}: the partitions are lost",
                 self.config.session_timeout
             );
         }
@@ -269,7 +270,7 @@ impl RebalanceMetrics {
 
     pub(super) fn fail(&mut self, reason: &str, turn: &ConsumerTurn<'_>) {
         let Some((_, span)) = self.0.take() else { return };
-        tracing::debug!(parent: &span, reason, "the rebalance has failed");
+        tracing::debug!(parent: &span, reason, "the rebalance failed");
         turn.client.network.metrics().lock().client().record(SensorId::FailedRebalances, 1.0);
     }
 }

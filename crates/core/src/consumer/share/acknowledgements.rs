@@ -41,7 +41,7 @@ impl UnconfirmedOffsets {
             _ => ("", None),
         };
         let text = format!(
-            "acknowledgements of {partition} have failed, so records from offset {first} to {last} may be processed twice: {error}{remedy}"
+            "acknowledgements of {partition} failed, so records from offset {first} to {last} may be processed twice: {error}{remedy}"
         );
         Error::new(ErrorKind::CommitFailed, error.fault(), text)
             .with_code(error.code())

@@ -123,7 +123,8 @@ impl ShareBuffer {
             if now >= next.period.deadline() {
                 tracing::warn!(
                     partition = %next.source.partition,
-                    "the locks of fetched records have ended before they were read; read records faster, or set `share.acquire.mode=record_limit`"
+                    "the acquisition locks of fetched records expired before the records were read; read \
+                     records faster, or set `share.acquire.mode=record_limit`"
                 );
             } else if next.source.loss.get().is_none() {
                 count += next.count;

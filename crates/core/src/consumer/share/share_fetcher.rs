@@ -238,7 +238,7 @@ fn handle_failure(
     if is_fetch && !may_pass {
         turn.state.publish(|buffer| buffer.report(errors::share_fetch_failed(error)));
     } else {
-        tracing::info!(node = session.lane.id, %error, "a request of the share session has failed");
+        tracing::info!(node = session.lane.id, %error, "a request of the share session failed");
     }
 }
 
@@ -278,7 +278,7 @@ fn complete(ends: Vec<AcknowledgementEnd>, turn: &ShareTurn<'_>) {
     if let Some((one, error)) = failed.next() {
         turn.client.network.metrics().lock().client().record(SensorId::AcknowledgementsFailed, records);
         let (partition, offset) = (&one.source.partition, one.first);
-        tracing::warn!(%partition, offset, records, %error, "acknowledgements have failed: the records may be delivered again");
+        tracing::warn!(%partition, offset, records, %error, "acknowledgements failed: the records may be redelivered");
     }
     if !ends.is_empty() {
         turn.state.publish(|buffer| {

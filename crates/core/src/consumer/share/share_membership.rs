@@ -247,7 +247,7 @@ impl RequestManager<ShareState> for ShareMembership {
             match result {
                 Ok(response) => self.handle_heartbeat(response, turn),
                 Err(failure) if is_temporary(&failure) => {
-                    tracing::warn!(group = turn.state.config.group_id, %failure, "no answer to a heartbeat");
+                    tracing::warn!(group = turn.state.config.group_id, %failure, "no response to a heartbeat");
                     self.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
                 }
                 Err(failure @ RequestFailure::UnsupportedVersion { .. }) => {

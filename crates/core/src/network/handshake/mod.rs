@@ -83,7 +83,7 @@ pub(super) enum HandshakeError {
     Decode(#[from] DecodeError),
     #[error("cannot encode the request: {0}")]
     Encode(#[from] EncodeError),
-    #[error("the broker has rejected ApiVersions: {}: {}", .0, .0.message())]
+    #[error("the broker rejected ApiVersions: {}: {}", .0, .0.message())]
     AuthenticationFailed(ErrorCode),
     #[error("{reason}")]
     Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool, is_wrong_protocol: bool },

@@ -135,7 +135,8 @@ impl NetworkClient {
             let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
             if is_unresponsive && has_moved && is_safe_to_close && now >= state.addresses.may_follow_name_at {
                 state.addresses.may_follow_name_at = now + self.request_timeout;
-                tracing::info!(node = node.id, address = %state.broker.address, "the broker does not respond, and its name has a new address: connecting again");
+                tracing::info!(node = node.id, address = %state.broker.address, "the broker is not responding, and its host name now resolves to a new address: \
+                     reconnecting");
                 let reason = "it does not respond, and its name has a new address";
                 self.disconnect(node, DisconnectCause::Abandoned, reason, now);
             }
@@ -425,9 +426,14 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let Some(channel) = &mut state.channel else { return bug!("{node:?} has a session, but no socket") };
         if channel.handshake.session_lifetime() < Some(RENEWABLE_LIFETIME_MIN) {
-            return self.disconnect(node, DisconnectCause::Dropped, "the SASL session ends", now);
+            return self.disconnect(
+                node,
+                DisconnectCause::Dropped,
+                "the SASL session is about to expire",
+                now,
+            );
         }
-        tracing::debug!(node = node.id, address = %state.broker.address, "logging in again before the SASL session ends");
+        tracing::debug!(node = node.id, address = %state.broker.address, "re-authenticating before the SASL session expires");
         state.setup.deadline = Some(deadline);
         channel.handshake.repeat_login(&self.security);
         let connection = channel.id;

@@ -631,7 +631,7 @@ impl NetworkClient {
         if now < overdue_at {
             return overdue_at;
         }
-        tracing::info!(node = node.id, address = %state.broker.address, "the link has turned slow: asking for less");
+        tracing::info!(node = node.id, address = %state.broker.address, "the connection has slowed down: reducing the fetch size");
         if let Some(bytes) = in_flight.largest_controlled_size() {
             state.sizes.on_failure(Failure::TimedOut, bytes);
         }

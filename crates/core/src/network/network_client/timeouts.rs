@@ -40,7 +40,8 @@ impl NetworkClient {
                 let reason = "no response within the request timeout";
                 self.disconnect(node, DisconnectCause::RequestTimedOut, reason, now);
             } else if now >= state.replace_at() {
-                tracing::info!(node = node.id, address = %state.broker.address, "the broker keeps refusing what the metadata assigns to it: connecting again");
+                tracing::info!(node = node.id, address = %state.broker.address, "the broker keeps denying that it is the leader or coordinator, contrary to the \
+                     metadata: reconnecting");
                 self.close(node, "it may lead to another broker", now);
             } else if now >= state.renew_at() {
                 self.renew_session(node, now);
@@ -110,7 +111,7 @@ impl NetworkClient {
         if !self.is_unresponsive(node.id) {
             self.responsiveness_changes += 1;
             let address = self.address(node);
-            tracing::debug!(node = node.id, %address, "the broker responds again");
+            tracing::debug!(node = node.id, %address, "the broker is responding again");
             self.note_change(node, StateChange::RespondsAgain);
         }
     }

@@ -62,7 +62,7 @@ impl Sender {
                 AttemptResult::Acknowledged { base_offset: None, log_append_time: None }
             }
             Ok(response) => match self.handle_response(token, request, &response, turn) {
-                Ok(()) => no_response("the broker's answer does not name the partition".into()),
+                Ok(()) => no_response("the broker's response does not include the partition".into()),
                 Err(cause) => no_response(cause),
             },
             Err(failure) => {
@@ -101,7 +101,7 @@ impl Sender {
     ) -> Result<(), Arc<str>> {
         let outcome = response.decode::<ProduceRequest>().map_err(|error| {
             turn.client.network.undecodable(request.node, &error, turn.now);
-            Arc::from(format!("the broker's answer cannot be decoded: {error}"))
+            Arc::from(format!("the broker's response cannot be decoded: {error}"))
         })?;
         turn.client
             .network

@@ -226,7 +226,11 @@ impl Sender {
             }
         }
         if batches > 0 {
-            tracing::debug!(partitions, batches, "leaders moved: taking batches back");
+            tracing::debug!(
+                partitions,
+                batches,
+                "leaders changed: resending in-flight batches to the new leaders"
+            );
         }
     }
 

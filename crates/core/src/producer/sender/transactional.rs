@@ -52,7 +52,7 @@ impl Sender {
             state.transaction.needs_new_epoch = true;
             if partition.sequence.belongs_to_former_topic() && state.transaction.started_at.is_some() {
                 let (topic, partition) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
-                let message = Some("the topic was deleted and created again".into());
+                let message = Some("the topic was deleted and recreated".into());
                 let error =
                     ProduceError::Refused { topic, partition, code: ErrorCode::UNKNOWN_TOPIC_ID, message };
                 self.fail_queued(id, &error, state);

@@ -87,7 +87,7 @@ impl TransactionManager {
         if turn.now >= turn.state.transaction_deadline() {
             let timeout = turn.state.settings.timeout;
             let cause = self.wait_reason(turn).map(|cause| format!(": {cause}")).unwrap_or_default();
-            let text = format!("it has timed out after `transaction.timeout.ms` ({timeout:?}){cause}");
+            let text = format!("it timed out after `transaction.timeout.ms` ({timeout:?}){cause}");
             self.fail_transaction(TransactionFailure::temporary(text), turn);
         }
     }

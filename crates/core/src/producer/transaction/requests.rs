@@ -289,11 +289,12 @@ impl TxnRequest {
         };
         let explanation = match code {
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => {
-                "a newer producer has the same `transactional.id`, or the coordinator has ended a transaction after \
-                 `transaction.timeout.ms`, or the network has delayed a request from this producer's start"
+                "a newer producer has the same `transactional.id`, or the coordinator aborted a transaction \
+                 after `transaction.timeout.ms`, or the network delayed a request from this producer's \
+                 initialization"
             }
             ErrorCode::INVALID_TXN_STATE if matches!(self, Self::End { commits: true }) => {
-                "the transaction has timed out (`transaction.timeout.ms`), or the coordinator has aborted it for a newer producer"
+                "the transaction timed out (`transaction.timeout.ms`), or the coordinator aborted it for a newer producer"
             }
             ErrorCode::CONCURRENT_TRANSACTIONS => {
                 "the previous transaction has not ended; `milena transactions describe` shows its partitions"
@@ -433,7 +434,7 @@ impl TransactionOffsets {
                 && current.is_some_and(|id| !id.is_zero() && id != consumed.topic_id);
             is_former || mixed.contains(&consumed.partition.topic)
         })?;
-        let text = format!("the offset commit failed, because the topic of {partition} was created again");
+        let text = format!("the offset commit failed, because the topic of {partition} was recreated");
         Some(TransactionFailure { partition: Some(partition.clone()), ..TransactionFailure::temporary(text) })
     }
 }

@@ -614,7 +614,7 @@ fn consumer_20_topic_created_again_is_read_by_the_policy() {
             consumer.append(0, 3);
             consumer.run(secs(1));
             assert_eq!(consumer.read.remove(&0).unwrap_or_default(), expected, "{policy} {time_between:?}");
-            let recreated = |error: &Error| error.to_string().contains("was deleted and created again");
+            let recreated = |error: &Error| error.to_string().contains("was deleted and recreated");
             let errors = consumer.errors.iter().filter(|error| recreated(error)).count();
             assert_eq!(errors, if policy == "none" { 2 } else { 0 }, "{:?}", consumer.errors);
         }

@@ -431,7 +431,7 @@ fn undecodable_subscription_is_reported_with_its_member() {
     }
     world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
     let error = world.members[0].errors[0].to_string();
-    assert!(error.contains(&format!("member `{foreign}` has sent a subscription")), "{error}");
+    assert!(error.contains(&format!("member `{foreign}` sent a subscription")), "{error}");
 }
 
 #[test]
@@ -443,5 +443,5 @@ fn undecodable_assignment_is_reported_with_the_leader() {
     });
     world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
     let (error, leader) = (world.members[0].errors[0].to_string(), world.group().leader.clone());
-    assert!(error.contains(&format!("member `{leader}` has sent an assignment")), "{error}");
+    assert!(error.contains(&format!("member `{leader}` sent an assignment")), "{error}");
 }

@@ -150,7 +150,7 @@ fn consumer_42_refused_member_gets_an_error_and_backs_off() {
         assert!((8..20).contains(&joins), "{joins} tries in 10 s");
         let errors = &world.members[0].errors;
         assert!((joins - 1..=joins).contains(&errors.len()), "each try has one error");
-        assert!(errors[0].to_string().starts_with(&format!("group `g` refuses this member: {code}")));
+        assert!(errors[0].to_string().starts_with(&format!("group `g` rejected this member: {code}")));
         world.group().refusals.clear();
         world.settle();
     }
@@ -455,7 +455,7 @@ fn consumer_10_no_offset_and_no_policy_is_an_error() {
     world.run(secs(5));
     let failed = &world.members[0].failed;
     assert!(
-        matches!(&failed[..], [error] if error.to_string().starts_with("group `g` has committed no offset")),
+        matches!(&failed[..], [error] if error.to_string().starts_with("group `g` has no committed offset")),
         "{failed:?}"
     );
 }

@@ -312,7 +312,7 @@ fn dropped_engine_ends_all_waiting_calls() {
     assert!(Pin::new(&mut memory).poll(&mut context).is_ready());
     assert!(Pin::new(&mut flush).poll(&mut context).is_ready());
     let refused = shared.append(&topic, &third, 0, START, None).expect_err("the producer is closed");
-    assert!(refused.to_string().contains("driver has ended unexpectedly"), "{refused}");
+    assert!(refused.to_string().contains("driver stopped unexpectedly"), "{refused}");
     assert_eq!(shared.accumulator().pool().free(), shared.accumulator().pool().total());
 }
 
@@ -398,7 +398,10 @@ fn invalid_records_are_rejected_with_a_reason() {
         test.append(&topic, record, timestamp).expect_err("refused").to_string()
     };
     let record = Record::to("t").value("v");
-    assert_eq!(refused(&record.partition(2), 0), "partition 2 of topic t does not exist: valid are [0, 2)");
+    assert_eq!(
+        refused(&record.partition(2), 0),
+        "partition 2 of topic t does not exist: valid partitions are [0, 2)"
+    );
     assert!(refused(&record.partition(-1), 0).contains("partition -1"));
     assert_eq!(refused(&record, -5), "a record's timestamp is -5 ms, but it must not be negative");
 }

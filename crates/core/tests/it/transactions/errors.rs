@@ -126,7 +126,7 @@ fn transaction_errors_02_recreated_topic_is_abortable() {
     let mut test = TransactionTest::ready(2).with_record(0);
     test.harness.peer.cluster.create("t", &[1, 2, 3]);
     test.send(0, "v");
-    assert_fails(test.commit(), "deleted and created again");
+    assert_fails(test.commit(), "deleted and recreated");
     test.abort().unwrap();
     assert_eq!(test.transact(0), (4, 1, 0));
 }

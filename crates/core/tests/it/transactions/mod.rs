@@ -278,7 +278,7 @@ fn transactions_81_offset_of_a_former_topic_is_not_sent() {
     test.take_requests();
     test.begin();
     let error = test.send_offsets_of("t").unwrap_err().to_string();
-    assert!(error.contains("created again"), "{error}");
+    assert!(error.contains("recreated"), "{error}");
     test.abort().unwrap();
     assert!(!test.take_requests().contains("TxnOffsetCommit"));
     test.transact(0);

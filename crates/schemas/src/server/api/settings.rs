@@ -90,7 +90,7 @@ impl<'a> Call<'a> {
         {
             return Err(ApiError::new(
                 422,
-                format!("the embedded registry does not have the setting {name}: leave it out"),
+                format!("the embedded registry does not have the setting {name}: remove it"),
             ));
         }
         changes.retain(|name, value| {

@@ -55,7 +55,7 @@ fn settings_01_each_one_works_or_is_accepted_or_refused() {
         let client = if entry.clients == "share" { "share" } else { client };
         let error = build(client, &[(name, "?")]).err().unwrap_or_default();
         let is_as_listed = match entry.support {
-            Support::Refused if is_security_setting(name) => error.contains("leave it out"),
+            Support::Refused if is_security_setting(name) => error.contains("remove the setting"),
             Support::Refused => error.contains(entry.note),
             Support::Accepted => error.is_empty() || error.starts_with(&format!("`{name}=?`")),
             // The client reads most settings of a login only for their mechanism.

@@ -46,7 +46,8 @@ pub(super) fn can_read(reader: &[(&str, &Value)], writer: &[(&str, &Value)]) -> 
     JsonCheck::default().run(|check| {
         readers.first().zip(writers.first()).is_some_and(|(reader, writer)| {
             if reader.has_strict_integers() && !writer.has_strict_integers() {
-                return check.refuse_as(true, "only the reader has draft 4, in which `1.0` is no integer");
+                return check
+                    .refuse_as(true, "only the reader has draft 4, in which `1.0` is not an integer");
             }
             check.covers(Node::root(reader, &readers), &Written::of([Node::root(writer, &writers)]))
         })
