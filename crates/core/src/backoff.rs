@@ -60,7 +60,7 @@ impl RetryBackoff {
         self.backoff.after(failures, &mut self.rng)
     }
 
-    /// Changes the jitter of the next pause. Clones from the same moment have the same jitter.
+    /// Changes the jitter of the next pause. Clones that were made at the same moment would otherwise have the same jitter.
     pub(crate) fn change_jitter(&mut self) {
         self.rng.next_u64();
     }

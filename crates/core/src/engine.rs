@@ -115,7 +115,8 @@ pub enum Event {
         connection: ConnectionId,
         /// The error text. The engine adds the node and the address.
         reason: String,
-        /// Whether the peer or the network has ended it. Otherwise the client has, for example after bytes that it cannot read.
+        /// Whether the peer or the network closed the connection. If not, the client closed it, for example after receiving bytes that it
+        /// could not decode.
         is_hang_up: bool,
     },
     /// The connection has ended with a certificate error or a TLS alert, or because only one side uses TLS.

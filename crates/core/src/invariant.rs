@@ -12,7 +12,7 @@ pub(crate) const CHECKED_PARTITIONS_MAX: usize = 200;
 /// Reports a broken invariant, with a message like that of `format!`.
 ///
 /// With debug assertions it panics, so tests and the simulation fail. Otherwise it logs an error, once for each place, and returns: the
-/// caller must go on safely. Bytes from a peer are never an invariant. They get an error.
+/// caller must go on safely. Do not use this for invalid data from a peer, which must be reported as an ordinary error.
 macro_rules! bug {
     ($($message:tt)+) => {{
         static IS_LOGGED: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);

@@ -53,7 +53,8 @@ impl RetryPolicy {
         Self { classify: Box::new(|_| Verdict::Done), lost: false }
     }
 
-    /// Repeats a request after a lost connection or a request timeout. Any response is the result.
+    /// Retries a request after a lost connection or a request timeout. Any response is returned to the caller, even if it contains an
+    /// error.
     pub fn lost() -> Self {
         Self { lost: true, ..Self::never() }
     }
@@ -63,8 +64,8 @@ impl RetryPolicy {
         Self { classify: Box::new(classify), lost: true }
     }
 
-    /// Like [`lost`](Self::lost), and also repeats a request after a retriable error code. A response that cannot be decoded is the result:
-    /// the caller will get the decoding error.
+    /// Like [`lost`](Self::lost), and also repeats a request after a retriable error code. A response that cannot be decoded is not
+    /// retried, and the caller gets the decoding error.
     pub fn errors_of<R: Request>(code_of: impl Fn(&R::Response) -> ErrorCode + Send + 'static) -> Self {
         Self::classify(move |response| match response.decode::<R>().map(|decoded| code_of(&decoded)) {
             Ok(code) if code.is_retriable() => Verdict::Retry(code),

@@ -20,14 +20,16 @@ use crate::network::{RequestFailure, RequestToken, Response, SharedRequest, Vers
 use crate::requests::{FIND_WITH_KEYS, FindCoordinators, coordinators_in};
 use crate::time::Instant;
 
-/// How often a request without a response checks that its broker is still in the cluster. A lookup then goes to a second broker.
+/// How often the driver checks whether the broker of an unanswered request is still in the cluster. An unanswered lookup also goes to a
+/// second broker after this time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of retries for a topic that does not exist, and for a named broker that cannot be reached. A few retries cover a new topic
 /// and a closed connection. More would only delay the results of the other items.
 const SHORT_RETRIES: u32 = 3;
 
-/// The errors that are retried for a broker that is neither a leader nor a coordinator. Others, such as an unknown topic, are its response.
+/// The errors that are retried for a broker that is neither a leader nor a coordinator. Any other error, such as an unknown topic, is
+/// returned to the caller.
 const TRANSIENT_ERRORS: [ErrorCode; 4] = [
     ErrorCode::NOT_CONTROLLER,
     ErrorCode::LEADER_NOT_AVAILABLE,
@@ -45,9 +47,9 @@ const METADATA_WITHOUT_CREATION: i16 = 4;
 pub(super) struct AdminApiDriver {
     handler: AdminApiHandler,
     limits: CallLimits,
-    /// The batches that wait for their backoff, with its end.
+    /// The batches that are in a retry backoff, each with the time at which it ends.
     unsent: Vec<(Instant, Batch)>,
-    /// The batches that the client core has, with the time of their next check.
+    /// The batches that were submitted to the client core, each with the time of its next check.
     submitted: BTreeMap<RequestToken, (Instant, Batch)>,
     /// By [`ItemId`].
     results: ParsedItems,
@@ -75,7 +77,7 @@ struct Batch {
     is_change: bool,
     /// Whether an earlier request may have made the change (admin_06).
     is_repeated: bool,
-    /// The broker that has answered the last request for any broker.
+    /// The broker that answered the last request that could have gone to any broker.
     source: Option<NodeId>,
 }
 
@@ -92,7 +94,7 @@ enum Stage {
     Broker(NodeId),
 }
 
-/// Which of the two requests of a call or a lookup is meant.
+/// Whether a call or a lookup uses its preferred request or its fallback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum RequestForm {
     /// The request that is tried first.
@@ -217,7 +219,7 @@ impl AdminApiDriver {
             Stage::AnyBroker => (Target::Any, (self.codec(form).build)(&batch.ids, options)),
             Stage::Broker(node) => (Target::Node(node), (self.codec(form).build)(&batch.ids, options)),
         };
-        // The request is repeated, so that broker may lag behind.
+        // This is a retry, so the broker that answered last time may have stale metadata.
         if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0) {
             client.network.deprioritize(source, now);
         }
@@ -232,7 +234,7 @@ impl AdminApiDriver {
         self.submitted.insert(token, (now + interval, batch));
     }
 
-    /// Fails the items of brokers that cannot be reached at their check, if the call can do without them (metadata_67).
+    /// Fails the items whose broker is unreachable when their check is due, if the call can succeed without them (metadata_67).
     fn skip_unreachable_brokers(&mut self, client: &mut ClientCore, now: Instant) {
         if !self.handler.skips_unreachable_brokers || !self.results.iter().flatten().any(Result::is_ok) {
             return;
@@ -344,7 +346,7 @@ impl AdminApiDriver {
         }
     }
 
-    /// Returns `None` if the error is the result of the item.
+    /// Decides what to do with an item after an error. Returns `None` if the error is final.
     fn step_after(&self, batch: &Batch, id: ItemId, error: &ItemError) -> Option<NextStep> {
         let (target, is_lookup) = (self.target(id), batch.step.stage == Stage::Lookup);
         let has_fallback = if is_lookup {

@@ -1,6 +1,7 @@
 //! [`ItemCall`]: the requests and responses of an admin call with many items.
 //!
-//! The driver knows items only by their [`ItemId`], and their values only as `dyn Any`. So its code exists once, not once for each call.
+//! The driver knows items only by their [`ItemId`], and their values only as `dyn Any`. That way the driver is compiled once, instead of
+//! once for each type of call.
 
 use std::any::Any;
 use std::fmt::{self, Display};
@@ -24,15 +25,15 @@ pub struct CallOptions {
     pub timeout_ms: i32,
     /// The broker only checks the request.
     pub validate_only: bool,
-    /// An item is not requested again after THROTTLING_QUOTA_EXCEEDED.
+    /// Whether THROTTLING_QUOTA_EXCEEDED fails an item instead of being retried.
     pub fails_on_quota_violation: bool,
-    /// The creation of topics ends when the brokers know their leaders.
+    /// Whether creating topics waits until the brokers know the new partitions' leaders.
     pub waits_for_leaders: bool,
     /// Settings come with their descriptions.
     pub includes_documentation: bool,
     /// The list of brokers includes those that are not alive.
     pub includes_fenced_brokers: bool,
-    /// A log ends at its last stable offset instead of the high watermark.
+    /// Whether the end offset is the last stable offset instead of the high watermark.
     pub is_read_committed: bool,
     /// A reassignment must not change the number of replicas.
     pub keeps_replication_factor: bool,
@@ -77,7 +78,7 @@ impl fmt::Debug for AdminApiHandler {
 
 /// A call whose items have the key `K` and the result `V`. It only translates messages: the driver finds the brokers and retries.
 ///
-/// `build` and `parse` get the items of one broker, sorted. An error of `parse` is that of all these items.
+/// `build` and `parse` get the items of one broker, sorted. If `parse` fails, all of these items fail with its error.
 #[derive(Debug)]
 #[must_use]
 pub struct ItemCall<K, V> {
@@ -112,7 +113,8 @@ impl<K: Clone + Ord + Send + Sync + 'static, V: Send + 'static> ItemCall<K, V> {
         Self::from_codec(route, keys, codec)
     }
 
-    /// Adds an older API or version. It gets the items of brokers that lack the first one, and the items that have one of `errors`.
+    /// Adds an older API or version. It is used for brokers that do not support the preferred request, and for items that failed with one
+    /// of `errors`.
     pub fn fallback<R: TypedRequest, P: ItemResults<K, V>>(
         mut self,
         errors: &'static [ErrorCode],

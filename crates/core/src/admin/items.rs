@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, NodeId, TopicPartition};
 use crate::error::{Error, ErrorKind, Fault, Result};
 use crate::network::RequestFailure;
 
-/// The place of an item in the caller's list.
+/// The index of an item in the caller's list.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ItemId(pub(super) usize);
 
@@ -180,7 +180,7 @@ pub(super) fn place_of<K: Ord>(key: &K, ids: &[ItemId], keys: &[K]) -> Option<us
     ids.binary_search_by(|id| keys[id.0].cmp(key)).ok()
 }
 
-/// Gives an error to an item that the response has left out.
+/// Fails an item that is missing from the response.
 pub(super) fn or_incomplete<K: Display, V>(key: K, result: Option<Result<V>>) -> (K, Result<V>) {
     let result = result.unwrap_or_else(|| Err(Error::incomplete(&key.to_string())));
     (key, result)

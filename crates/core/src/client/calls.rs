@@ -1,6 +1,6 @@
 //! [`CallQueue`]: passes the calls of the application to a request manager, and their results back.
 //!
-//! A manager needs no code for the end of the client. When it is dropped, all its calls fail, and so do later ones.
+//! A request manager needs no code of its own to fail calls at shutdown. When it is dropped, all pending and future calls fail.
 
 use std::pin::Pin;
 use std::sync::Arc;

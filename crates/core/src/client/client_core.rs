@@ -95,7 +95,8 @@ impl ClientCore {
         self.network.send(node, RequestOwner::Manager(self.caller), request, now)
     }
 
-    /// Like [`send`](Self::send), also on a connection that is full. A busy producer would never leave room for telemetry.
+    /// Like [`send`](Self::send), but ignores the connection's limit of in-flight requests. A busy producer would otherwise never leave
+    /// room for telemetry.
     pub(super) fn send_beyond_limit(
         &mut self,
         node: NodeId,
@@ -402,8 +403,8 @@ impl ClientCore {
 
 /// One kind of work that needs requests to brokers. `S` is the shared state of all managers of a client.
 ///
-/// Managers do not call each other. When a manager is dropped, all calls that wait for it must fail. The engine drops its managers when the
-/// client closes or the driver panics.
+/// Managers do not call each other. When a manager is dropped, all calls that are waiting for it must fail. The engine drops its managers
+/// when the client closes or the driver panics.
 pub trait RequestManager<S>: Send + Debug {
     /// Does the work that is due, and sends requests. Returns when it must be called again, if there is no event before.
     fn poll(&mut self, turn: &mut Turn<'_, S>) -> Instant;

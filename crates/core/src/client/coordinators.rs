@@ -131,7 +131,7 @@ impl Coordinators {
         Some(key)
     }
 
-    /// Lets only a lookup that begins after this call name the coordinator. The response to one that is in flight is ignored.
+    /// Discards the known coordinator, and requires a lookup that starts after this call. The response to one that is in flight is ignored.
     pub(super) fn look_up_again(&mut self, key: &CoordinatorKey) {
         self.lookups.remove(key);
     }
@@ -150,7 +150,7 @@ impl Coordinators {
         self.forget(key);
     }
 
-    /// Takes the brokers that have denied to be the coordinator.
+    /// Takes the brokers that answered that they are not the coordinator.
     pub(super) fn take_former_coordinators(&mut self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.former_coordinators)
     }

@@ -33,11 +33,12 @@ pub struct UnsentRequest {
     /// The maximum number of retries before the deadline.
     pub max_retries: u32,
     /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
-    /// timeout, because the broker's name has got another address.
+    /// timeout, because the broker's name now resolves to a different address.
     pub may_repeat: bool,
     /// The connection to send it on.
     pub lane: Lane,
-    /// After which time without a response to send the request to another broker too. The first response counts. Only for [`Target::Any`].
+    /// How long to wait for a response before the request is also sent to a second broker. The first response counts. Only for
+    /// [`Target::Any`].
     pub hedge_after: Option<Duration>,
 }
 

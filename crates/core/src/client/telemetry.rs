@@ -27,7 +27,7 @@ use crate::time::Instant;
 
 /// The interval until a broker has sent a valid one.
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
-/// The pause after a subscription without a response. It is long, in case the request itself makes a proxy close the connection.
+/// The pause after a subscription request that got no response. It is long, in case the request itself makes a proxy close the connection.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The longest time by which the last push delays a close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -58,9 +58,9 @@ struct PushedTotals {
 pub(super) struct TelemetryManager {
     phase: TelemetryPhase,
     subscription: Arc<GetTelemetrySubscriptionsResponse>,
-    /// Only an accepted push changes them, so that the next one makes up for a refused one.
+    /// The counters at the last accepted push. A rejected push does not update them, so the next push includes its deltas.
     pushed: Arc<PushedTotals>,
-    /// The connected brokers that take telemetry.
+    /// The connected brokers that accept telemetry.
     nodes: BTreeSet<NodeId>,
     /// The client stays with one broker, which can then enforce the interval.
     node: Option<NodeId>,
@@ -138,7 +138,7 @@ impl TelemetryManager {
         let Ok(mut subscription) = response.decode::<GetTelemetrySubscriptionsRequest>() else {
             return TelemetryPhase::Ended;
         };
-        // Brokers may return no id to a client that has one.
+        // A broker may omit the instance id from its response if the client already has one.
         if self.subscription.client_instance_id != Uuid::ZERO {
             subscription.client_instance_id = self.subscription.client_instance_id;
         }
@@ -153,7 +153,7 @@ impl TelemetryManager {
         if self.subscription.requested_metrics.is_empty() {
             return TelemetryPhase::SubscribeAt(now + self.interval());
         }
-        // Clients that have started together must not push together.
+        // Add jitter, so that clients that started together do not all push at the same moment.
         TelemetryPhase::CollectAt(now + self.interval().mul_f64(self.rng.random_range(0.5..1.5)))
     }
 

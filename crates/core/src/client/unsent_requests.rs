@@ -24,8 +24,8 @@ use crate::time::Instant;
 /// The minimum time between two attempts to find a broker for a request that is due.
 const ROUTE_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// The interval for looking up a coordinator that delays its response. JoinGroup may normally wait for minutes, so a dead
-/// coordinator does not become unresponsive.
+/// The interval for looking up a coordinator that delays its response. A JoinGroup can legitimately wait for minutes, so silence alone does
+/// not reveal that the coordinator is dead.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Where a request can be sent now.
@@ -50,7 +50,7 @@ pub(super) struct UnsentRequests {
     /// At most one for each submitted request.
     ended: VecDeque<Completion>,
     wake_at: Instant,
-    /// The number of requests without an attempt in flight, as the metrics have it.
+    /// The number of requests without an attempt in flight, as last reported to the metrics.
     waiting: usize,
 }
 

@@ -50,7 +50,7 @@ pub struct Cluster {
     former_id: Option<Arc<str>>,
     nodes: BTreeMap<NodeId, Arc<Node>>,
     controller: Option<NodeId>,
-    /// The order of its iteration is never shown: [`Cluster::topics`] sorts.
+    /// The iteration order of this map is never visible, because [`Cluster::topics`] sorts the topics.
     topics: TopicMap<Arc<TopicInfo>>,
     unauthorized: BTreeSet<Arc<str>>,
     invalid: BTreeSet<Arc<str>>,

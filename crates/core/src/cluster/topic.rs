@@ -55,7 +55,7 @@ impl TopicInfo {
         self
     }
 
-    /// Whether the topic has this shared time. After a topic has expired and is used again, it has a new one.
+    /// Whether the topic's time of last use is stored in this shared cell. A topic that expires and is then used again gets a new cell.
     pub(crate) fn is_used_at(&self, last_used: &Arc<AtomicU64>) -> bool {
         Arc::ptr_eq(&self.last_used, last_used)
     }

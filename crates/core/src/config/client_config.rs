@@ -11,14 +11,14 @@ use milena_settings::{ConfigType, SecurityProtocol, Settings as _, ValueForm as 
 use super::catalog::check_setting;
 use super::error::ConfigError;
 
-/// Whose behaviour a client follows where Kafka's clients differ, and no setting of theirs decides.
+/// Selects which client to imitate in cases where Kafka clients behave differently and no standard setting controls the behaviour.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
-    /// Milena's own. Only here can a request grow beyond the default of max.request.size.
+    /// Milena's own behaviour. This is the only mode in which a request can grow beyond the default max.request.size.
     Native,
-    /// For comparisons in tests. A request for any broker does not go to a second one if the first is slow, and batches in flight wait for
-    /// their response although there is a new leader.
+    /// Imitates Java's client, for comparisons in tests. Slow requests are not also sent to a second broker, and in-flight batches keep
+    /// waiting for the old leader after a leader change.
     Java,
     /// For the rdkafka package. A batch that is too large is not split if later batches can overtake its pieces, and a producer goes on
     /// after an abort if its transactional.id has expired.

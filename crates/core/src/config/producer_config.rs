@@ -14,7 +14,8 @@ use super::catalog::check_setting;
 use super::client_config::{ClientConfig, Compatibility};
 use super::error::ConfigError;
 
-/// The default of batch.size in bytes. Kafka's producer sends such batches, so every gateway and link in use carries them.
+/// The default of batch.size in bytes. Java's producer sends batches of this size, so we can assume that every gateway and link can carry
+/// them.
 pub(crate) const DEFAULT_BATCH_SIZE: usize = 16 << 10;
 const DEFAULT_MAX_REQUEST_SIZE: usize = 1 << 20;
 
@@ -216,8 +217,8 @@ impl ProducerConfig {
 
     /// Returns the size to which a produce request may grow (accumulator_72).
     ///
-    /// Five requests of 1 MiB in flight cannot fill a distant link. But a broker or a gateway may close the connection at a larger one, and
-    /// only an idempotent producer can then resend its batches without writing duplicates.
+    /// Five requests of 1 MiB in flight cannot saturate a high-latency link. But a broker or a gateway may close the connection when it
+    /// receives a larger request, and only an idempotent producer can then resend its batches without writing duplicates.
     #[must_use]
     pub fn max_grown_request_size(&self) -> usize {
         let is_default = !self.is_max_request_size_set && self.max_request_size == DEFAULT_MAX_REQUEST_SIZE;
@@ -258,14 +259,16 @@ impl ProducerConfig {
         }
     }
 
-    /// Whether requests in flight still wait for a broker that has left the metadata, because a retry is impossible or could double records.
+    /// Whether requests in flight still wait for a broker that has left the metadata, because a retry is impossible or could duplicate
+    /// records.
     pub(crate) fn awaits_removed_brokers(&self) -> bool {
         // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
         let avoids_duplicates = self.acks == Acks::All && !self.idempotence && !self.take_back_duplicates;
         self.retries == 0 || avoids_duplicates
     }
 
-    /// Turns off what Kafka's producer does not do: growing batches and requests, suspicion, hedging, and early resends to a new leader.
+    /// Turns off the features that Java's producer lacks: growing batches and requests, the detection of unresponsive brokers, hedged
+    /// requests, and early resends to a new leader.
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));

@@ -128,7 +128,7 @@ impl ConsumerConfig {
             .map_or(PARTITION_FETCH_BYTES, |bytes| usize::try_from(bytes).unwrap_or(0).max(1))
     }
 
-    /// Whether auto.offset.reset finds another offset when it is applied later.
+    /// Whether the result of auto.offset.reset depends on when it is applied.
     pub(super) fn reset_depends_on_time(&self) -> bool {
         matches!(self.offset_reset, Some(OffsetReset::Latest | OffsetReset::ByDuration(_)))
     }

@@ -52,7 +52,7 @@ impl ConsumerHandle {
         &self.client
     }
 
-    /// Looks up the offsets for these starts, with one or two requests to each leader. Returns all offsets by `deadline`, or an
+    /// Looks up the offsets for these start positions, with one or two requests to each leader. Returns all offsets by `deadline`, or an
     /// error.
     pub fn find_offsets(
         &self,
@@ -98,14 +98,15 @@ impl ConsumerHandle {
         is_assigned
     }
 
-    /// Gives a partition its own queue, also in later assignments: only a [poll](Self::poll_outcome) that names it returns its records.
-    /// `waker` is woken each time the empty queue gets something. None ends the queue. No poll of the partition may run meanwhile.
+    /// Gives a partition its own queue, which outlasts reassignments. Its records are then returned only by a [poll](Self::poll_outcome)
+    /// for that partition. `waker` is woken whenever the queue stops being empty, and passing `None` removes the queue. The partition must
+    /// not be polled during this call.
     pub fn set_queue(&self, partition: &TopicPartition, waker: Option<Waker>) {
         self.buffer.set_queue(partition, waker);
         self.client.signal().notify();
     }
 
-    /// Wakes `waker` each time an empty partition without its own queue gets something, even if no poll waits.
+    /// Wakes `waker` whenever data arrives for an empty partition that has no queue of its own, even if no poll is waiting.
     pub fn watch_main_queue(&self, waker: Waker) {
         self.buffer.watch_main_queue(waker);
     }

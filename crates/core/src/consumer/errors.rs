@@ -98,7 +98,7 @@ pub(crate) fn commit_not_owned(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
 }
 
-/// The call does not fit the way in which the consumer's records become handled.
+/// The call is not allowed in the consumer's `Handling` mode, which determines when a record counts as handled.
 pub(crate) fn wrong_handling(call: &str, handling: Handling) -> Error {
     let reason = match handling {
         Handling::NextPoll => {
@@ -115,7 +115,8 @@ pub(crate) fn wrong_handling(call: &str, handling: Handling) -> Error {
     Error::new(ErrorKind::Refused, Fault::Caller, format!("cannot {call}: {reason}"))
 }
 
-/// The seek has returned `Ok` long before. Without this error, a program that tries to skip a record would get it again for ever.
+/// A seek was discarded because its transaction was aborted. The call to `seek` returned `Ok` long ago, so without this error a program
+/// that tries to skip a record would receive it again forever.
 pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
     let text = format!(
         "the seek in {partition} was aborted together with its transaction: to skip the records of a batch, drop the batch before the seek"
@@ -123,7 +124,7 @@ pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::Aborted, Fault::Caller, text).at(partition)
 }
 
-/// The offset is of a deleted topic. It would skip records of the new topic with that name.
+/// The offset belongs to a deleted topic. Committing it would skip records of the new topic with the same name.
 pub(crate) fn commit_of_deleted_topic(partition: &TopicPartition) -> Error {
     let text = format!("the offset of {partition} was not committed: the topic was deleted and recreated");
     Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
@@ -177,7 +178,7 @@ pub(crate) fn join_failed(group: &str, failure: RequestFailure) -> Error {
     Error::from(failure).with_text(text)
 }
 
-/// The coordinator passes subscriptions and assignments on without reading them, so the fault is that of the member that wrote them.
+/// The coordinator passes subscriptions and assignments on without reading them, so the error blames the member that wrote them.
 pub(crate) fn undecodable_member_data(group: &str, member_id: &str, what: &str, cause: DecodeError) -> Error {
     let text = format!(
         "cannot join group `{group}`: member `{member_id}` sent {what} that cannot be decoded: {cause}. \

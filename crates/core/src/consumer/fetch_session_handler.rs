@@ -119,7 +119,8 @@ impl FetchSessionHandler {
             self.by_id = by_id;
             self.epoch = INITIAL_EPOCH;
         }
-        // A topic was created again. Below version 13 both topics have only their name, and the broker would forget the new one.
+        // A topic was recreated. Before Fetch version 13, the old and the new topic are identified only by their name, so asking the broker
+        // to forget the old one would also remove the new one.
         if self.forgotten.iter().any(|(partition, _)| self.partitions.contains_key(partition)) {
             self.epoch = INITIAL_EPOCH;
         }
@@ -183,7 +184,7 @@ impl FetchSessionHandler {
         self.epoch = INITIAL_EPOCH;
     }
 
-    /// Whether the next request has only changes, and so has its response.
+    /// Whether the next request and its response contain only the partitions that have changed.
     pub(super) fn is_incremental(&self) -> bool {
         self.epoch != INITIAL_EPOCH
     }

@@ -1,8 +1,9 @@
 //! [`FetchedBatches`]: the records of a partition in a fetch response, the poll that returned them, and the memory that they hold.
 //!
-//! Batches are slices of their response, which is freed with the last of them. The limits for memory count only the slices. So small
-//! slices are copied at once, and the [`ResponseCompactor`] copies the others when most of their response has been read. At full speed,
-//! the large ones are not copied (consumer_94).
+//! Batches are slices of their fetch response, and keep the whole response allocated until the last of them is dropped. The memory limits
+//! count only the slices, so a few small ones could hold far more memory than allowed. Small slices are therefore copied immediately, and
+//! the [`ResponseCompactor`] copies large ones once most of their response has been read. A consumer that keeps up never copies the large
+//! ones (consumer_94).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -44,7 +45,8 @@ pub struct FetchedBatches {
     aborted: Vec<AbortedTransaction>,
     /// The bytes of the batches. A [`part`](Self::part) has its share of them.
     pub(super) size: usize,
-    /// The bytes of the whole fetch with its parsed headers, which are larger than a small batch. A part has all of them.
+    /// The memory used by the whole fetch, including the parsed batch headers, which can be larger than a small batch. A part reports the
+    /// same value as the whole.
     memory: usize,
     /// The response that the batches keep in memory. None if they were copied.
     pub(super) response: Option<SharedResponse>,
@@ -101,7 +103,7 @@ impl FetchedBatches {
         self.memory
     }
 
-    /// Returns the batches from an offset on, without a decompressed one.
+    /// Returns the batches from an offset on, without keeping any decompressed data.
     pub(super) fn remaining_from(&self, offset: i64) -> Self {
         Self { decode_position: DecodePosition::default(), ..self.part(offset, i64::MAX) }
     }
@@ -232,7 +234,7 @@ impl FetchedBatches {
         FetchPosition { offset: self.from, offset_epoch: self.epochs.0 }
     }
 
-    /// Returns the start from which the driver fetches these batches again.
+    /// Returns the position from which the driver fetches these batches again.
     pub(super) fn resumption(&self) -> FetchStart {
         FetchStart::Resume(self.start(), self.topic_id)
     }
@@ -366,7 +368,8 @@ impl StreamLease {
     }
 }
 
-/// The topic and the assignment from which a record was read. The default is that of an offset without a record.
+/// The topic and the assignment from which a record was read. The default value is used for a plain offset that does not come from a
+/// record.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecordOrigin {
     pub(super) topic_id: Uuid,
@@ -388,7 +391,7 @@ impl PartialEq for RecordOrigin {
 
 impl Eq for RecordOrigin {}
 
-/// The consumer's buffer. It holds the batches, so they know it only by this trait.
+/// The consumer's buffer, as the batches see it. The buffer holds the batches, so this trait avoids a circular dependency.
 pub(super) trait StopPartition: Send + Sync {
     fn stop_at(&self, id: FetchId, partition: &TopicPartition, offset: i64);
 }
@@ -424,7 +427,8 @@ pub(super) struct SharedResponse {
     pub(super) size: usize,
 }
 
-/// A search visits all partitions. So it waits until this many bytes for each partition were received.
+/// A search for sparse responses visits all partitions. To amortize that cost, it runs only after this many bytes per partition have been
+/// received.
 const SEARCH_BYTES_PER_PARTITION: usize = 1 << 10;
 
 /// Decides when a holder of unread batches searches for [`SparseResponses`].
@@ -436,7 +440,8 @@ pub(super) struct ResponseCompactor {
 }
 
 impl ResponseCompactor {
-    /// Returns whether to search before `next` is queued. A search in the middle of a response would take that for a sparse one.
+    /// Returns whether to search before `next` is queued. If only part of a response were queued, a search would mistake it for a sparse
+    /// one.
     pub(super) fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
         let Some(response) = next.response.filter(|response| response.number > self.newest_number) else {
             return false;
@@ -456,7 +461,7 @@ impl ResponseCompactor {
 pub(super) struct SparseResponses(BTreeSet<SharedResponse>);
 
 impl SparseResponses {
-    /// Searches all batches of a holder. Leaves out the newest such response of each broker: the application may be reading it.
+    /// Searches all batches of a holder. Skips the newest sparse response of each broker, because the application may be reading it.
     pub(super) fn find<'a>(held: impl Iterator<Item = &'a FetchedBatches>) -> Self {
         let mut needed: BTreeMap<SharedResponse, usize> = BTreeMap::new();
         for (response, size) in held.filter_map(|fetched| Some((fetched.response?, fetched.size))) {
@@ -467,7 +472,7 @@ impl SparseResponses {
         Self(sparse.map(|(response, _)| response).filter(|response| !nodes.insert(response.node)).collect())
     }
 
-    /// Copies batches if they are part of such a response.
+    /// Copies batches if they are part of a sparse response.
     pub(super) fn release(&self, fetched: &mut FetchedBatches) {
         if fetched.response.is_some_and(|response| self.0.contains(&response)) {
             fetched.leave_response();

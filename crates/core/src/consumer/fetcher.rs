@@ -28,10 +28,10 @@ use crate::network::{
 };
 use crate::time::Instant;
 
-/// The shortest wait of a fetch that lacks a partition because its reader is behind.
+/// The minimum wait time of a fetch that omits a partition because that partition's reader is behind.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 
-/// After this many failed fetches in a row, even the largest fetch has shrunk to less than batch.size.
+/// The number of consecutive failed fetches before a warning. By then, even the largest fetch has shrunk to less than batch.size.
 const WARN_AFTER_FAILURES: u32 = 16;
 
 /// Sends fetches to the leaders of the assigned partitions, and puts the records into the
@@ -68,9 +68,9 @@ struct NodeFetch {
     retry_at: Instant,
     /// When a partition last left the session because its reader was behind.
     reader_behind_at: Option<Instant>,
-    /// The partitions of the next fetch that were in no response since their assignment or seek.
+    /// The partitions of the next fetch that have not appeared in any response since their assignment or seek.
     unreported: BTreeSet<TopicPartition>,
-    /// The same for the fetch in flight, if that is incremental.
+    /// Like `unreported`, but for the in-flight fetch if that is incremental.
     unreported_in_flight: BTreeSet<TopicPartition>,
 }
 
@@ -78,7 +78,7 @@ struct NodeFetch {
 struct FetchInFlight {
     token: RequestToken,
     sent_at: Instant,
-    /// Whether a smaller fetch should replace it if the link turns slow.
+    /// Whether this fetch should be replaced by a smaller one if the link slows down.
     is_replaceable: bool,
 }
 
@@ -179,7 +179,8 @@ impl Fetcher {
         if !turn.client.network.can_send(lane, turn.now) {
             return Instant::FAR_FUTURE;
         }
-        // A reader that was just behind soon needs records again. It must not wait for a long fetch of idle partitions.
+        // A reader that was behind a moment ago will soon need records again. Keep this fetch short, so that the reader does not have to
+        // wait for a long poll of idle partitions.
         let wait = node.reader_behind_at.map_or(Duration::MAX, |at| (turn.now - at).max(WAIT_MIN));
         let min_response = usize::try_from(config.fetch_min_bytes).unwrap_or(0);
         let sizes = turn.client.network.sizes(lane).fetch_sizes(FetchBounds {
@@ -260,7 +261,8 @@ impl Fetcher {
         follower: NodeId,
         turn: &mut Turn<'_, ConsumerState>,
     ) {
-        // The follower may hold the fetch in flight, and then the next one. A response after the return to the leader is dropped.
+        // Stay with the follower for at least two long polls: the one in flight and the next. Otherwise we might never get records, because
+        // a response that arrives after we have returned to the leader is dropped.
         let two_fetches = (self.config.fetch_max_wait + self.config.client.request_timeout) * 2;
         let valid_until = turn.now + self.config.client.metadata_max_age.max(two_fetches);
         let info = turn.client.metadata.cluster().partition(&partition.topic, partition.partition);
@@ -316,7 +318,8 @@ impl Fetcher {
         }
         turn.client.network.note_fetched_records(id, sample, took);
         if let Some(node) = self.nodes.get_mut(&id) {
-            // A session omits a partition without changes, also after a new assignment. Its high watermark needs a full fetch.
+            // An incremental response omits unchanged partitions, even newly assigned ones. Only a full fetch tells us their high
+            // watermark.
             if std::mem::take(&mut node.unreported_in_flight).iter().any(|partition| {
                 turn.state.subscription.get(partition).is_some_and(|known| !known.is_reported)
             }) {
@@ -358,7 +361,7 @@ fn handle_partition(
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);
         }
-        // Java's consumer only logs such an error, whereas librdkafka reports it like those of the last arm.
+        // Java's consumer only logs an unknown error code, whereas librdkafka reports it to the application, as the last match arm does.
         code if code.is_unknown() && !turn.state.buffer.handling().is_librdkafka() => {
             tracing::warn!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);

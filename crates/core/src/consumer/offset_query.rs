@@ -46,7 +46,7 @@ pub(super) struct FoundOffset {
 }
 
 impl FoundOffset {
-    /// Returns the epoch if it belongs to this offset. It does not belong to a computed one.
+    /// Returns the leader epoch if `offset` is the offset that the leader returned, rather than one computed from it.
     pub(super) fn epoch_of(self, offset: i64) -> Option<i32> {
         self.offset_epoch.filter(|_| self.offset == Some(offset))
     }

@@ -38,7 +38,7 @@ impl StartAt {
     /// Returns the first step of the lookup.
     pub(super) fn first_step(self) -> LookupStep {
         match self {
-            // Leaders know no committed offsets. `SubscriptionState` passes such a start to the group instead.
+            // Partition leaders do not store committed offsets. `SubscriptionState` passes such a start to the group instead.
             Self::Beginning | Self::Committed => LookupStep::Ask(OffsetLookup::First { min: 0 }),
             Self::End => LookupStep::Ask(OffsetLookup::End { back: 0 }),
             Self::Offset(offset) => LookupStep::Found(offset),

@@ -98,7 +98,8 @@ pub(super) struct AssignedPartition {
     pub(super) id: FetchId,
     /// The id of the topic that the position belongs to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
-    /// The only topic to read (KIP-848). [`Uuid::ZERO`] if the partition is assigned by name.
+    /// The id of the assigned topic (KIP-848). A recreated topic with the same name is not read. [`Uuid::ZERO`] if the partition is
+    /// assigned by name.
     owned_topic_id: Uuid,
     pub(super) state: FetchState,
     /// The position of the next fetch. The application may not have read that far.

@@ -226,7 +226,7 @@ impl Merge<'_> {
         match cached.filter(|known| has_fewer_partitions(known, response)) {
             None => drop(self.unconfirmed.fewer_partitions.remove(&name)),
             Some(_) if self.confirm_fewer_partitions(&name) => has_shrunk = true,
-            // The response is certainly about this topic, so its leaders count meanwhile.
+            // The topic id matches, so we can use the response's leaders while the lower partition count is still unconfirmed.
             Some(known) if !known.id.is_zero() && known.id == response.topic_id => {}
             Some(_) => return merged.ask_again.push((name, RefreshReason::OtherTopicId)),
         }

@@ -161,7 +161,7 @@ impl Metadata {
     /// The time of the last metadata response, if the topic does not exist according to the responses.
     pub(crate) fn missing_topic_answered_at(&self, topic: &str) -> Option<Instant> {
         let is_unknown = self.view.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        // A single such response is ignored while the topic is known.
+        // A single UNKNOWN_TOPIC_OR_PARTITION is ignored while the topic is known.
         Some(self.view.updated_at).filter(|_| is_unknown && self.view.cluster.topic(topic).is_none())
     }
 
@@ -297,7 +297,8 @@ impl Metadata {
         let reason = reason.max_by_key(|reason| fresh && *reason == RefreshReason::NewTopic)?;
         let names: Vec<Arc<str>> =
             self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
-        // A missing topic or leader shows in the response itself.
+        // Only an unresponsive leader gives reason to expect a change. If a topic or leader is still missing, the response itself shows
+        // that.
         let expects_change = self
             .wanted
             .topics_to_request()
@@ -478,7 +479,8 @@ impl Metadata {
         self.view.last_failure.as_ref()
     }
 
-    /// Another cluster at a bootstrap address explains more than the failures of the other addresses.
+    /// Stores the last failure. If a bootstrap address leads to a different cluster, that is reported instead, because it is the more
+    /// useful explanation.
     fn set_last_failure(&mut self, text: Arc<str>) {
         self.view.last_failure = Some(self.bootstrap.other_cluster.clone().unwrap_or(text));
     }
@@ -491,7 +493,8 @@ impl Metadata {
         self.publish();
     }
 
-    /// Stores that a broker is silent, unless its failure is known. This is no failed connection: a login can take a while.
+    /// Stores that a broker is silent, unless its failure is known. This does not count as a failed connection, because a login can take a
+    /// while.
     fn note_silence(&mut self, address: &Arc<str>) {
         if !self.view.connection_failures.contains_key(address) {
             // The text has no duration: it is read much later, when a wait ends, and that error has its own duration.

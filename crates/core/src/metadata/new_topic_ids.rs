@@ -8,11 +8,12 @@ use milena_protocol::messages::MetadataResponse;
 use super::stale_metadata_guard::{Confirmation, ResponseSource};
 use crate::cluster::Cluster;
 
-/// The response that has brought an id into the view, and one more.
+/// The number of responses that confirm a topic id: the one that introduced it, and one more.
 const RESPONSES_MIN: u32 = 2;
 
-/// The view accepts an id from a single response if it has no other id for the topic, or if there is only one broker. That is enough to
-/// send records, because a wrong guess only costs a retry. It is not enough to fail records for a partition that the topic seems to lack.
+/// Tracks new topic ids until they are confirmed. The view accepts an id from a single response if it has no other id for the topic, or if
+/// there is only one broker. That is enough to send records, because a wrong guess only costs a retry. It is not enough to fail records for
+/// a partition that the topic seems to lack.
 #[derive(Debug, Default)]
 pub(super) struct NewTopicIds(BTreeMap<Arc<str>, Confirmation>);
 

@@ -78,7 +78,8 @@ impl Metadata {
         self.bootstrap.attempts = 0;
     }
 
-    /// Why the client waits, while only some of bootstrap.servers lead to another cluster. It explains more than earlier errors.
+    /// Why the client waits, while only some of bootstrap.servers lead to another cluster. Error messages prefer this reason to earlier
+    /// failures.
     pub(crate) fn other_cluster(&self) -> Option<Arc<str>> {
         self.bootstrap.other_cluster.clone()
     }
@@ -89,7 +90,7 @@ impl Metadata {
         let cluster = &self.view.cluster;
         let Some(expected) = cluster.expected_id().filter(|_| cluster.is_bootstrap()) else { return };
         let mut nodes = (1..).map(|number: i32| -number).take(self.bootstrap.addresses.len());
-        // Just after a change, an address that was not tried again still has the new cluster as another one.
+        // Right after a switch of clusters, an address that has not been retried still lists our new cluster as a foreign one. Ignore it.
         let first = nodes.clone().find_map(|node| {
             let other = network.other_cluster_at(node).filter(|other| other.id != expected)?;
             Some((node, other.id))

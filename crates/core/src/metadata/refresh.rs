@@ -56,7 +56,8 @@ impl RefreshReason {
             | Self::Periodic
             | Self::NewTopic
             | Self::Requested
-            // The client's search for another broker causes these too. A leader that fails becomes unresponsive.
+            // These reasons also arise when the client merely looks for another broker. A leader that really fails is reported as
+            // unresponsive.
             | Self::Connecting(_)
             | Self::Disconnected(_)
             | Self::RequestTimedOut(_) => false,

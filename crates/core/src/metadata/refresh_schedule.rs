@@ -185,7 +185,7 @@ impl RefreshSchedule {
     /// Starts the backoff after a response. `progress` means that it had changes, `lacks_topic` that a wanted topic is still unknown.
     pub(super) fn start_backoff_after_response(&mut self, progress: bool, lacks_topic: bool, now: Instant) {
         let early = if lacks_topic { self.new_topic_backoffs.split_off_first() } else { None };
-        // Early requests do not count, or the later ones would wait longer than without them.
+        // The quick retries for a new topic do not increase the backoff. Otherwise they would delay the regular retries that follow.
         self.equivalent = if progress { 0 } else { self.equivalent.saturating_add(early.is_none().into()) };
         self.start_backoff(now);
         if let Some(early) = early {

@@ -102,11 +102,12 @@ impl Confirmation {
 /// The number of former ids that the client remembers for one name.
 const IDS_MAX: usize = 4;
 
-/// Another id needs this many consecutive responses. Ids have no order: it may be from before the client has first seen the topic,
-/// and the response that replaced a former id may have been the outdated one.
+/// The number of consecutive responses needed to accept a different topic id. Ids have no order, so we cannot tell which is newer. An
+/// unknown id may date from before the client first saw the topic, and a former id may be the right one if the response that replaced it
+/// was stale.
 const RESPONSES_MAX: u32 = 5;
 
-/// An unknown id needs only this many, if a broker has also refused a request because it does not know the topic.
+/// The number of responses needed to accept a new id if a broker has also rejected a request for an unknown topic.
 const RESPONSES_AFTER_UNKNOWN_TOPIC: u32 = 2;
 
 /// The ids that topics had before, to recognize a response from before a topic was created again (metadata_05).

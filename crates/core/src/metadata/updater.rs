@@ -147,7 +147,7 @@ impl MetadataUpdater {
     /// Sends the request that is due. Returns whether it was sent.
     fn ask(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) -> bool {
         let mut candidate = self.candidate(network, now);
-        // With a short reconnect.backoff.ms, there is always a node to try again.
+        // With a short reconnect.backoff.ms there is always a candidate to retry, so we also check whether all nodes have failed.
         let has_no_usable_node = candidate
             .is_none_or(|found| found.readiness != NodeReadiness::Ready && network.have_all_failed(now));
         if has_no_usable_node && self.bootstrap_again(metadata, network, now) {
@@ -415,7 +415,8 @@ fn transmit(
     network: &mut NetworkClient,
     now: Instant,
 ) -> Option<RequestToken> {
-    // An older broker creates topics with every request, and the client cannot work without its metadata.
+    // An older broker lacks the flag, and may create topics on every request. We ask it anyway, because the client cannot work without
+    // metadata.
     let with_flag = VersionRange::new(OLDEST_VERSION_WITHOUT_CREATION, i16::MAX);
     let creates = planned.request.allow_auto_topic_creation
         || (planned.is_creation_allowed

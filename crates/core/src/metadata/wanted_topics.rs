@@ -30,7 +30,7 @@ pub(super) struct WantedTopics {
     pending: BTreeMap<Arc<str>, PendingTopicRefresh>,
     /// The topics that a record or a call has waited for since their last response. Only these may be created (metadata_65).
     awaited: BTreeSet<Arc<str>>,
-    /// The awaited topics that were missing in the response to a request that could not create them.
+    /// The awaited topics that turned out to be missing when we requested them without allowing auto-creation.
     creations: BTreeSet<Arc<str>>,
 }
 
@@ -70,7 +70,7 @@ impl WantedTopics {
         self.awaited.insert(Arc::clone(topic));
     }
 
-    /// Whether a request may create these topics. It has one flag for all of them.
+    /// Whether a request may create these topics. A Metadata request has a single flag for all its topics.
     pub(super) fn may_create(&self, topics: &[Arc<str>]) -> bool {
         topics.iter().all(|topic| self.awaited.contains(topic))
     }

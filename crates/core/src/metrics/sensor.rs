@@ -49,7 +49,7 @@ pub(super) enum Stat {
     Min,
     /// The last value.
     Last,
-    /// The sum of all values, which may be negative ones.
+    /// The sum of all recorded values, which may be positive or negative.
     Level,
     /// The share of the time, for values in nanoseconds.
     Ratio,

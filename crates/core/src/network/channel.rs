@@ -21,7 +21,7 @@ pub(super) struct Channel {
     pub(super) in_flight: InFlightRequests,
     /// From this time on the connection takes no requests until it has logged in again.
     pub(super) renew_at: Instant,
-    /// Whether it may lead to another broker. Then it takes no more requests, and is closed after their responses.
+    /// Whether the connection may lead to the wrong broker. If so, it takes no more requests, and is closed after their responses.
     pub(super) may_be_misrouted: bool,
     /// When the first bytes of the next response have arrived.
     pub(super) receiving_since: Option<Instant>,
@@ -42,7 +42,8 @@ impl Channel {
         }
     }
 
-    /// Marks the connection for its replacement, unless the broker has confirmed its id. With acks=0 it stays (unhealthy_62).
+    /// Marks the connection for its replacement, unless the broker has confirmed its id. With acks=0 it is kept, because replacing it could
+    /// reorder records (unhealthy_62).
     pub(super) fn mark_as_misrouted(&mut self, is_id_checked: bool) {
         let is_confirmed =
             is_id_checked && self.handshake.versions().asked_in() >= FIRST_VERSION_WITH_NODE_ID;
@@ -112,7 +113,8 @@ pub(super) enum Purpose {
 #[derive(Debug, Default)]
 pub(super) struct InFlightRequests {
     queue: VecDeque<InFlightRequest>,
-    /// Whether the connection has carried a request without a response. That one may still be on its way, although it is complete.
+    /// Whether the connection has carried an acks=0 request. Such a request counts as complete once it is written, but may not have reached
+    /// the broker yet.
     has_unconfirmed_writes: bool,
 }
 
@@ -173,7 +175,8 @@ impl InFlightRequests {
         !self.has_unconfirmed_writes && self.queue.iter().all(|request| request.may_repeat)
     }
 
-    /// Whether a close could destroy requests without a response: a response that meets a closed socket resets the connection.
+    /// Whether closing the socket could destroy acks=0 requests that the broker has not read yet. If a response to another request arrives
+    /// at the closed socket, TCP resets the connection.
     pub(super) fn may_lose_writes(&self) -> bool {
         self.has_unconfirmed_writes && !self.queue.is_empty()
     }

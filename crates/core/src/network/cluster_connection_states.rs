@@ -10,7 +10,7 @@ use super::{ConnectionId, ConnectionState, Lane, NodeId, NodeLane, SizeControlle
 use crate::cluster::Node;
 use crate::invariant::bug;
 
-/// More than a cluster has brokers.
+/// The limit for `former_sizes`. It exceeds the number of brokers in any real cluster.
 const FORMER_SIZES_MAX: usize = 1_024;
 
 /// The connections to all nodes, and the node of each socket.
@@ -18,9 +18,10 @@ const FORMER_SIZES_MAX: usize = 1_024;
 pub(super) struct ClusterConnectionStates {
     nodes: BTreeMap<NodeLane, NodeConnection>,
     by_connection: BTreeMap<ConnectionId, NodeLane>,
-    /// The sizes for a new broker.
+    /// The request and fetch sizes with which a new broker starts.
     initial_sizes: SizeController,
-    /// The sizes of removed brokers. A rebootstrap removes all of them, often because of a request that was too large.
+    /// The sizes that were learned for brokers that have since been removed. An oversized request can cause a rebootstrap, which removes
+    /// all brokers, and the client must not forget that lesson.
     former_sizes: BTreeMap<NodeLane, SizeController>,
 }
 

@@ -18,7 +18,7 @@ pub(super) struct Backoffs {
 
 impl Backoffs {
     pub(super) fn new(config: &ClientConfig) -> Self {
-        // A timeout of 0 would never grow, so no attempt could succeed. Without a backoff, they would also follow each other at once.
+        // A timeout of 0 would never grow, so no attempt could succeed. Without a backoff, the failed attempts would also form a busy loop.
         let setup_base = config.connection_setup_timeout.max(Duration::from_millis(1));
         Self {
             reconnect: ExponentialBackoff::new(config.reconnect_backoff, config.reconnect_backoff_max),

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crate::time::Instant;
 
-/// The client connects again after this many denials over at least [`DURATION_MIN`]. A change of the leader causes fewer.
+/// The client connects again after this many "not the leader" or "not the coordinator" errors over at least [`DURATION_MIN`]. An ordinary
+/// leader change causes fewer.
 const COUNT_MIN: u32 = 5;
 const DURATION_MIN: Duration = Duration::from_secs(5);
 

@@ -21,7 +21,8 @@ use crate::cluster::Node;
 use crate::invariant::bug;
 use crate::time::Instant;
 
-/// A longer setup of a connection says more about the broker at that time than about the distance.
+/// Caps the delay in `abandon_at`. If setting up the connection took longer than this, the cause was a slow broker rather than network
+/// latency.
 const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The reason if a handshake waits too long for the SASL mechanism.
@@ -76,7 +77,7 @@ pub(super) struct NodeConnection {
     pub(super) responsiveness: Responsiveness,
     pub(super) outage: Outage,
     pub(super) sizes: SizeController,
-    /// Counts in the main lane, for all lanes.
+    /// Detects a connection to the wrong broker. Only the main lane's detector is used, and it counts the errors of all lanes.
     pub(super) misrouting: MisroutingDetector,
     /// Until this time, requests for any broker prefer the other nodes.
     pub(super) deprioritized_until: Instant,
@@ -229,7 +230,8 @@ impl NodeConnection {
         }
     }
 
-    /// When a silent connection may be given up. A new one would not respond earlier, and on a distant link the response may be on its way.
+    /// The earliest time at which a silent connection may be abandoned. We wait as long as its setup took, because a new connection could
+    /// not deliver a response any sooner, and on a high-latency link the response may still be on its way.
     pub(super) fn abandon_at(&self) -> Instant {
         self.silent_since()
             .map_or(Instant::ORIGIN, |since| since + self.setup.duration.min(ABANDON_DELAY_MAX))

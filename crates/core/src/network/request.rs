@@ -107,7 +107,7 @@ pub struct ClientRequest {
     /// Whether the broker sends a response. Without one (produce with acks=0) the request is complete when it is written.
     pub expects_response: bool,
     /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
-    /// timeout, because the broker's name has got another address.
+    /// timeout, because the broker's name now resolves to a different address.
     pub may_repeat: bool,
     /// The most bytes of records that a fetch can return. If its connection fails, the next fetch asks for less.
     pub fetch_bytes: Option<usize>,
@@ -267,7 +267,8 @@ impl Error {
     }
 }
 
-/// All brokers support these two APIs. The listener of a KRaft controller, often at the next port, does not.
+/// Returns a hint if the address is probably a KRaft controller's listener, which often has the port next to the broker's. All brokers
+/// support these two APIs, but a controller does not.
 fn controller_advice(api: ApiKey, broker_versions: &str) -> &'static str {
     let is_controller =
         matches!(api, ApiKey::Metadata | ApiKey::FindCoordinator) && broker_versions == "none";

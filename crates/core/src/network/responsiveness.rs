@@ -37,8 +37,8 @@ impl Responsiveness {
         self.unresponsive_since.is_some()
     }
 
-    /// Returns since when the oldest request in flight could have had its response. Responses come in order, so it has waited at least
-    /// until the request before it had one.
+    /// Returns the time from which the response to the oldest in-flight request has been due. Responses arrive in order, so this is never
+    /// before the previous response.
     pub(super) fn silent_since(&self, oldest: &InFlightRequest) -> Instant {
         oldest.sent_at.max(self.answered_at).max(self.moved_at).max(self.throttled_until) + oldest.may_wait
     }

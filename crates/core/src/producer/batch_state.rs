@@ -19,7 +19,8 @@
 //!
 //! * Only a response about the batch itself acknowledges it. A later batch proves nothing, because of the exception in step 4.
 //! * A batch that may be in the log is *in doubt*. It is sent again with the same bytes, because nothing else is recognised in step 3.
-//! * The doubt ends only with an acknowledgement, or with a denial by the real leader. Only then may the batch get new sequence numbers.
+//! * The doubt ends only with an acknowledgement, or when the real leader *denies* the batch, which means that its sequence error shows
+//! that it does not have it. Only then may the batch get new sequence numbers.
 //! * If none of this can decide, the batch fails, and `maybe_written()` tells the caller that it may be in the log.
 //!
 //! A batch can also end without this function, when delivery.timeout.ms passes or the producer closes. Its state then stays as it is.
@@ -46,7 +47,7 @@ pub(crate) enum BatchState {
     /// It is a piece of a batch that was in doubt when it had to be split. The leader may have the whole, but does not look for pieces.
     PieceInDoubt,
     /// It was in doubt, but the leader has denied having it, or its topic was replaced. It may get new sequence numbers. The caller still
-    /// hears that it may be written, because a leader also denies what it has forgotten.
+    /// hears that it may be written, because a leader that has forgotten the producer gives the same answer.
     Denied,
     /// The leader has confirmed that it is in the log.
     Acknowledged,
@@ -173,7 +174,7 @@ pub(crate) fn decide(state: BatchState, event: BatchEvent, policy: Policy) -> (B
         BatchEvent::Overtaken => (state, Action::Fail),
         // The new topic has a new log, without any of our batches (field_10).
         BatchEvent::TopicReplaced => (state.without_doubt(), Action::RetryInTurn),
-        // The batch gets its former sequence numbers back, and with them the doubt.
+        // The batch gets its former sequence numbers back, so it is in doubt again.
         BatchEvent::TopicRestored(former) if former.is_in_doubt() => (former, Action::RetryInTurn),
         BatchEvent::TopicRestored(_) => (state, Action::RetryInTurn),
     }
@@ -215,7 +216,7 @@ fn after_error(
     let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
     let (guarantee, has_retries) = (policy.guarantee, attempts <= policy.retries);
     // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A transaction fails with its first invalid
-    // record anyway. And without a promise of order, later batches would overtake the valid records (accumulator_67, accumulator_69).
+    // record anyway. And without an ordering guarantee, later batches would overtake the valid records (accumulator_67, accumulator_69).
     let may_remove_records = !state.is_in_doubt()
         && has_retries
         && matches!(guarantee, Guarantee::Ordered | Guarantee::Idempotent);
@@ -232,7 +233,8 @@ fn after_error(
         {
             after_sequence_error(state, error, circumstances, guarantee)
         }
-        // The producer has a newer epoch, which the leader will accept. But the leader has not looked for the batch, so one in doubt fails.
+        // The producer has a newer epoch, which the leader will accept. But the leader rejects an old epoch before it checks for
+        // duplicates, so a batch that may already be written has to fail.
         ErrorCode::INVALID_PRODUCER_EPOCH
             if guarantee == Guarantee::Idempotent && has_old_epoch && !state.is_in_doubt() =>
         {
@@ -285,7 +287,7 @@ fn after_sequence_error(
     if guarantee == Guarantee::Transactional {
         return (state, Action::Fail);
     }
-    // Without log_start_offset, the partition has left the broker while that built the response. Java also just tries again.
+    // Without log_start_offset, the partition has left the broker while the broker was building the response. Java also just tries again.
     if error.code == ErrorCode::UNKNOWN_PRODUCER_ID && !error.has_log_start_offset {
         return (state, Action::Retry);
     }

@@ -21,7 +21,7 @@ const AHEAD_PART: usize = 8;
 
 /// The memory of a producer's batches.
 ///
-/// Each partition queue has an account. An account is unavailable if its partition has an unresponsive leader, or none. These accounts may
+/// Each partition queue has an account. An account is *suspected* if its partition's leader is unresponsive or unknown. These accounts may
 /// together use only a share of the memory, so that the other partitions always have some (unhealthy_37).
 pub struct BufferPool {
     total: usize,
@@ -76,7 +76,7 @@ enum WaiterState {
 }
 
 impl BufferPool {
-    /// Creates a pool of `total` bytes. Held-up accounts may together use at most `share` bytes.
+    /// Creates a pool of `total` bytes. Suspected accounts may together use at most `share` bytes.
     pub fn new(total: usize, share: usize) -> Self {
         let state = PoolState {
             free: i64::try_from(total).unwrap_or(i64::MAX),

@@ -420,7 +420,7 @@ impl IncompleteBatches {
 pub(crate) struct Completer {
     completion: Arc<BatchCompletion>,
     incomplete: Arc<IncompleteBatches>,
-    /// The completion of the batch that was split. The deliveries of the records refer to it.
+    /// Whether the batch is a piece of a split batch. Its records' deliveries may then still refer to the original batch's completion.
     is_piece: bool,
     pub(crate) sizes: OriginalSizes,
 }

@@ -32,8 +32,9 @@ pub(crate) struct IdempotenceManager {
 }
 
 impl IdempotenceManager {
-    /// Keeps an early producer id only if the first metadata comes on the same connection. Another cluster gives the same id to another
-    /// producer, and its leaders would acknowledge our batches as duplicates without writing them (metadata_70).
+    /// Keeps an early producer id only if the first metadata comes on the same connection. Otherwise the id could come from a different
+    /// cluster. Our cluster may have given the same id to another producer, and its leaders would acknowledge our batches as duplicates
+    /// without writing them (metadata_70).
     fn confirm_source(&mut self, turn: &mut Turn<'_, ProducerState>) {
         let Some(source) = self.unconfirmed_source else { return };
         let is_same_cluster = match turn.client.metadata.first_source() {
@@ -73,7 +74,8 @@ impl RequestManager<ProducerState> for IdempotenceManager {
         Instant::FAR_FUTURE
     }
 
-    /// Requests a new producer id in a new cluster, which gives the old one to another producer (metadata_62).
+    /// Requests a new producer id after a switch of clusters, because the new cluster may give our old id to another producer
+    /// (metadata_62).
     fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut Turn<'_, ProducerState>) {
         self.confirm_source(turn);
         let Some(id) = turn.client.metadata.cluster().expected_id() else { return };
@@ -107,7 +109,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             code if code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR => {
                 turn.client.retry(completion, code, turn.now);
             }
-            // The right may be granted later, so only the queued records fail (idempotence_35).
+            // The permission may be granted later, so only the queued records fail (idempotence_35).
             code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 (turn.state.is_identity_refused, turn.poll_again) = (true, true);
                 turn.client.retry(completion, code, turn.now);

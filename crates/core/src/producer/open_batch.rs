@@ -38,7 +38,7 @@ impl AppendTimes {
     }
 }
 
-/// Dates the records of an open batch under the lock of its queue.
+/// Timestamps the records of an open batch under the lock of its queue.
 ///
 /// This is the only clock that the core reads itself, because no time that was read before the lock is right. Suppose that the Sender's
 /// turn begins at 1,000 ms, and that its thread then loses the CPU for 50 ms. A record from 1,040 ms would be dated 1,000 ms, and would
@@ -62,9 +62,10 @@ struct AgeMark {
 /// Where to cut a batch.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cut {
-    /// Into pieces for a broker with this limit. The first two keep the limit. Later ones double, as the limit is expected to.
+    /// Cut into pieces for a broker with this limit. The first two pieces stay within the limit, and later ones double in size, because the
+    /// limit is expected to grow.
     BySize(BatchLimit),
-    /// Into this number of records, and the rest.
+    /// Cut after this number of records.
     After(u32),
 }
 

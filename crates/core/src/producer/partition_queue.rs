@@ -86,7 +86,7 @@ impl QueueState {
     /// any free memory. A batch of 1 KiB is closed, and its acknowledgement frees just enough for another one. Soon all memory would be in
     /// tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again (accumulator_74).
     ///
-    /// Behind a batch of more than half the maximum size, any buffer will do. Reserving more would only fill the memory earlier.
+    /// If the last batch has more than half the maximum size, any buffer will do. Reserving more would only fill the memory earlier.
     pub(crate) fn wanted_buffer(&self) -> usize {
         let doubled = self.full.back().map_or(0, |closed| closed.builder.len() * 2);
         if doubled <= self.max_batch { doubled } else { 0 }

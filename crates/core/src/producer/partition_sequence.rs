@@ -20,15 +20,18 @@ use crate::time::Instant;
 /// How many former topics of the same name the partition remembers.
 const FORMER_TOPICS_MAX: usize = 4;
 
-/// How long a broker must deny a batch in doubt before the producer believes it. The other brokers learn of a new leader in less time,
-/// unless they are isolated.
+/// How long a broker must keep answering that it does not have a possibly written batch before the producer believes it. If that broker is
+/// a former leader, the other brokers learn of its successor within this time, unless they are isolated.
 const LEADER_CHECK_MIN: Duration = Duration::from_secs(5);
 
-/// How long an acknowledgement counts as a sign that the leader has the producer's state. The state expires by the timestamps of the
-/// records, so no pause is too short for that, and a longer time would save only one round trip.
+/// How long after an acknowledgement we assume that the leader still has the producer's state, and so allow several batches in flight.
+///
+/// The time is short because brokers expire that state by record timestamps: if the records carry old timestamps, it can vanish at any
+/// moment. Being cautious costs only one round trip after each idle period.
 const STATE_TRUSTED_FOR: Duration = Duration::from_millis(250);
 
-/// An `order` that no batch has: only a new epoch resolves it.
+/// A value for `PartitionSequence::unresolved` that is beyond every real batch. No acknowledgement can clear it, so it forces a new
+/// producer epoch.
 const NEVER_ACKNOWLEDGED: u64 = u64::MAX;
 
 /// The sequence of a partition's batches (KIP-98). Without idempotence it has no producer id, and most functions do nothing.
@@ -36,9 +39,11 @@ const NEVER_ACKNOWLEDGED: u64 = u64::MAX;
 pub(crate) struct PartitionSequence {
     identity: Option<ProducerIdentity>,
     next: i32,
-    /// Whether to send only one batch at a time, until one is acknowledged. After a failure this avoids five failures at each retry. At the start of
-    /// a sequence, after a pause and at a new leader it protects the order: a broker without state for this producer accepts any sequence
-    /// number. If the first batch failed and the second one was written, the first could only be written after it.
+    /// Whether to send only one batch at a time, until one is acknowledged. After a failure, this avoids resending up to five batches that
+    /// would all fail again.
+    ///
+    /// At the start of a sequence, after a pause and at a new leader it protects the order: a broker without state for this producer
+    /// accepts any sequence number. If the first batch failed and the second one was written, the first could only be written after it.
     pub(crate) is_probing: bool,
     /// The former topic that the current sequence belongs to, if the topic was created again.
     former_topic_id: Option<Uuid>,
@@ -46,14 +51,15 @@ pub(crate) struct PartitionSequence {
     pub(crate) was_sent_by_name: bool,
     /// The sequences of former topics. Outdated metadata may return to one of them.
     former_topics: Vec<(Uuid, ProducerIdentity, i32)>,
-    /// Set if the broker may not have the batch with this `order`, which will not be sent again. The results of the following batches show
-    /// whether it has. Until then the producer sends no new batch (idempotence_33).
+    /// The position (`ProducerBatch::order`) of a batch that has failed, and may have left a gap in the sequence numbers. The responses to
+    /// the following batches show whether there is a gap. Until then, the producer sends no new batch (idempotence_33).
     unresolved: Option<u64>,
     leader_check: Option<LeaderCheck>,
     last_acknowledgement: Option<Acknowledgement>,
 }
 
-/// It proves nothing about earlier batches: the broker may have had no state for the producer (idempotence_60).
+/// The latest acknowledgement in this sequence. It does not prove that earlier batches were written, because a broker without state for the
+/// producer accepts any sequence number (idempotence_60).
 #[derive(Clone, Copy, Debug)]
 struct Acknowledgement {
     node: NodeId,
@@ -62,7 +68,7 @@ struct Acknowledgement {
     order: u64,
 }
 
-/// A broker has denied a batch in doubt, and the producer asks the others whether that broker is really the leader.
+/// A broker claims not to have a possibly written batch, and the producer asks the others whether that broker is really the leader.
 #[derive(Clone, Copy, Debug)]
 struct LeaderCheck {
     node: NodeId,
@@ -72,7 +78,7 @@ struct LeaderCheck {
 }
 
 impl PartitionSequence {
-    /// Whether it is unknown if a batch that will not be sent again was written.
+    /// Whether a failed batch may have left a gap in the sequence numbers.
     pub(crate) fn is_unresolved(&self) -> bool {
         self.unresolved.is_some()
     }
@@ -124,7 +130,7 @@ impl PartitionSequence {
         self.last_acknowledgement.is_some_and(|last| last.node == node && now < last.at + STATE_TRUSTED_FOR)
     }
 
-    /// Handles a batch that will not be sent again, although the broker may not have it.
+    /// Handles a batch that has failed for good, and that may be missing from the log.
     pub(crate) fn mark_unresolved(&mut self, batch: &ProducerBatch) {
         // Suppose that the batch 10..=19 expires without a response. The leader now expects either 10 or 20, and we cannot tell which.
         // Reusing 10..=19 for new records would lose them if the leader has the expired batch, because it would acknowledge them as a
@@ -150,16 +156,18 @@ impl PartitionSequence {
         }
     }
 
-    /// Notes that `node` has denied a batch in doubt. The check goes on until a batch is acknowledged, or the sequence ends.
+    /// Notes that `node` claims not to have a possibly written batch. The check goes on until a batch is acknowledged, or the sequence
+    /// ends.
     pub(crate) fn begin_leader_check(&mut self, node: NodeId, metadata: &Metadata, now: Instant) {
         if self.leader_check.is_none_or(|check| check.node != node) {
             self.leader_check = Some(LeaderCheck { node, since: now, version: metadata.version() });
         }
     }
 
-    /// Whether to believe that `node` is the leader, when it denies a batch in doubt. `leader` is the one in the metadata.
+    /// Whether to believe that `node` is the leader, when it claims not to have a possibly written batch. `leader` is the one in the
+    /// metadata.
     ///
-    /// The metadata of a former leader proves nothing. So the producer believes `node` only if it has denied the batch for a while, other
+    /// The metadata of a former leader proves nothing. So the producer believes `node` only if it has given this answer for a while, other
     /// brokers have responded in that time, and it is still the known leader.
     pub(crate) fn is_leader_confirmed(
         &self,
@@ -252,8 +260,8 @@ impl PartitionSequence {
     /// Starts a new sequence if the current one is unusable and no batch has an unknown result. Call it only if no batch is in flight.
     /// `topic_id` is the partition's current topic, and `waiting` are its batches to be sent again.
     ///
-    /// The waiting batches get new sequence numbers when they are sent. This is safe, because the leader has denied each one that was in
-    /// doubt (idempotence_62). A topic that was created again has none of them either.
+    /// The waiting batches get new sequence numbers when they are sent. This is safe, because the leader has confirmed that it has none of
+    /// those that might have been written (idempotence_62). A topic that was created again has none of them either.
     pub(crate) fn resolve(
         &mut self,
         topic_id: Uuid,
@@ -287,7 +295,8 @@ impl PartitionSequence {
     }
 }
 
-/// Handles the waiting batches before the acknowledged `order`. The leader has denied them, so it had lost the producer's state.
+/// Handles the waiting batches that a later, acknowledged batch has overtaken. A leader that knows the producer rejects any batch that
+/// follows a gap, so this leader must have lost the producer's state. Each overtaken batch is either written out of order or failed.
 fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64, policy: Policy) {
     waiting.retain_mut(|batch| {
         if batch.order >= order {

@@ -197,7 +197,8 @@ impl PartitionState {
             return Some(BlockReason::UntilEvent);
         }
         if policy.is_idempotent() && in_flight > 0 {
-            // A broker without the batches in flight to another broker would only report a gap.
+            // Wait while earlier batches are in flight to another broker. The leader does not have them, so it would only report a sequence
+            // gap.
             let elsewhere = self.in_flight_node() != self.leader;
             if elsewhere || self.sequence.is_probing || in_flight >= IDEMPOTENT_IN_FLIGHT_MAX {
                 return Some(BlockReason::UntilEvent);

@@ -152,7 +152,7 @@ impl BuiltInPartitioner {
         }
     }
 
-    /// Sets the weights. With `None` all partitions with a leader are equally likely.
+    /// Sets the partitions' weights. With `None` all partitions with a leader are equally likely.
     pub fn set_load(&self, load: Option<PartitionLoad>) {
         if load.is_some() || self.load.load().is_some() {
             self.load.store(load.map(Into::into));

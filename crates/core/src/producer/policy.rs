@@ -56,7 +56,8 @@ impl Policy {
         self.guarantee >= Guarantee::Idempotent
     }
 
-    /// Whether a batch that is too large is split. If later batches can overtake the pieces, Java does that, but librdkafka does not.
+    /// Whether a batch that is too large is split. If later batches can overtake the pieces, Java's producer still splits it, but
+    /// librdkafka does not.
     pub(crate) fn splits_large_batches(self) -> bool {
         self.guarantee >= Guarantee::Ordered || self.compatibility != Compatibility::Librdkafka
     }

@@ -24,7 +24,8 @@ use crate::time::Instant;
 
 /// The first backoff for a partition that its leader may still be creating. It doubles until it reaches the usual one.
 const NEW_PARTITION_BACKOFF: Duration = Duration::from_millis(4);
-/// With fewer `retries`, the early ones would noticeably shorten the time for which a batch is retried.
+/// The quick retries for a new partition are used only if at least this many `retries` remain. Otherwise they would use up a noticeable
+/// part of the allowed attempts.
 const NEW_PARTITION_MIN_RETRIES: u32 = 100;
 
 /// An [`AttemptOutcome`] with the details for the caller.
@@ -95,7 +96,7 @@ impl PartitionState {
                 self.requeue(batch);
             }
             Action::StartNewEpoch => {
-                // The first time without backoff. Then with backoff, to protect a broker that rejects every sequence.
+                // The first retry is immediate. Later ones back off, to protect a broker that rejects every sequence.
                 batch.retry_at = match batch.attempts.checked_sub(2) {
                     Some(failures) => context.now + context.backoff.clone().after(failures),
                     None => context.now,
@@ -139,9 +140,10 @@ impl PartitionState {
     }
 
     fn acknowledge(&mut self, batch: &ProducerBatch, outcome: Outcome, node: NodeId, now: Instant) {
-        // Batches go one at a time until none is left before an acknowledged one. The leader remembers its last five batches, including
-        // those that are no longer in flight. Suppose that it has written batches 1 and 2, but has acknowledged only 2. If the retry of 1 were
-        // in flight with 3 to 6 and failed again, the leader could no longer recognise it as a duplicate (idempotence_34).
+        // Batches go one at a time while any batch older than an acknowledged one is still pending. The leader remembers its last five
+        // batches, including those that are no longer in flight. Suppose that it has written batches 1 and 2, but has acknowledged only 2.
+        // If the retry of 1 were in flight with 3 to 6 and failed again, the leader could no longer recognise it as a duplicate
+        // (idempotence_34).
         let highest = self.sequence.note_acknowledgement(batch.order, node, now);
         self.sequence.is_probing &= self.has_batch_before(highest);
         batch.complete(outcome);
@@ -172,7 +174,7 @@ impl PartitionState {
         failure: Outcome,
         context: &AttemptContext<'_>,
     ) {
-        // Fewer records leave a gap before the next batch.
+        // The batch now has fewer records, which leaves a gap in the sequence numbers before the next batch.
         self.sequence.invalidate();
         if let Outcome::Refused { code, records } = &failure
             && let Ok(valid) = batch.remove_invalid(*code, records, context.compression_level, context.pool)

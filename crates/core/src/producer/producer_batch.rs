@@ -71,7 +71,8 @@ pub(crate) struct ProducerBatch {
     pub(crate) former_sequences: Vec<FormerTopicSequence>,
 }
 
-/// The attempts of a batch at a time when Kafka's producer would still wait for an earlier one. They do not use up `retries` (unhealthy_67).
+/// The attempts that were made while Java's producer would still have been waiting for an earlier response. They do not count against
+/// `retries`, so that our faster failover never fails a record that Java would have delivered (unhealthy_67).
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EarlyAttempts {
     /// When that wait would have ended.

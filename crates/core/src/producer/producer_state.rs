@@ -15,7 +15,8 @@ use crate::time::Instant;
 pub struct ProducerState {
     identity: Option<ProducerIdentity>,
     fatal: Option<ProduceError>,
-    /// Whether a broker has refused a producer id for lack of a right. The Sender then fails the queued records, and resets this.
+    /// Whether a broker has refused a producer id because a permission is missing. The Sender then fails the queued records, and resets
+    /// this.
     pub(crate) is_identity_refused: bool,
     pub(crate) settings: TransactionSettings,
     pub(crate) transaction: TransactionProgress,

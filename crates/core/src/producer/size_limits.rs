@@ -18,7 +18,7 @@ const TOPIC_ID_LEN: usize = 16;
 /// The limits from the settings.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SizeLimits {
-    /// The sizes of requests are those that are left for topics and batches.
+    /// The limits from the settings. The request sizes exclude the fixed overhead of a request.
     pub(super) bounds: ProduceBounds,
     /// The size up to which a batch accepts records.
     max_queued_batch: usize,

@@ -36,7 +36,7 @@ pub(crate) fn list_offsets_request<'a>(
         (at, ListOffsetsPartition { partition_index: at.partition, current_leader_epoch, timestamp })
     });
     let topics = by_topic(entries).map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect();
-    // An older broker would take a special timestamp for a time.
+    // An older broker would mistake a special timestamp value for a real time.
     let first_version = match min_timestamp {
         -3 => 7,
         -4 => 8,

@@ -11,7 +11,8 @@ use crate::consumer::subscription_state::WantedFetch;
 use crate::consumer::{FetchStart, Handling, StartAt};
 
 impl FetchBuffer {
-    /// Replaces the partitions. A partition that stays with the same start keeps its state: if it has failed, it stays stopped.
+    /// Replaces the partitions. A partition that remains assigned with the same start position keeps its state: if it has failed, it stays
+    /// stopped.
     pub(in crate::consumer) fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>) {
         self.with(|state| {
             let dropped = state.partitions.keys().filter(|partition| !starts.contains_key(partition));
@@ -43,7 +44,7 @@ impl FetchBuffer {
         self.with(|state| state.set_ownership(partitions, Ownership::Owned));
     }
 
-    /// Returns no more records of these partitions, but keeps their positions for a commit.
+    /// Stops delivering records of these partitions, but keeps their positions for a commit.
     pub(in crate::consumer) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
         self.with(|state| state.set_ownership(partitions, Ownership::Revoked));
     }
@@ -53,10 +54,11 @@ impl FetchBuffer {
         self.with(|state| state.remove(partitions));
     }
 
-    /// Returns no more records of the topics for which `is_subscribed` is false. Does nothing after a newer subscription: the driver may
-    /// still apply the previous one while the application changes it.
+    /// Stops delivering records of the topics for which `is_subscribed` is false. Does nothing if a newer subscription was already applied,
+    /// because the driver may still be applying the previous one while the application changes it.
     ///
-    /// Returns true if such a topic is back before its partitions were revoked. They stay hidden, because they need a new assignment.
+    /// Returns true if a topic was resubscribed before its partitions were revoked. Those partitions stay hidden until they are assigned
+    /// again.
     pub(in crate::consumer) fn select(&self, version: u64, is_subscribed: impl Fn(&str) -> bool) -> bool {
         let mut has_returned = false;
         // The filter may be the application's code, so it runs without the lock.
@@ -213,7 +215,7 @@ impl BufferState {
         let (id, topic_id) = (buffered.id, buffered.owned_topic_id);
         buffered.start = FetchStart::At(start);
         buffered.offsets().sought(id, start, topic_id);
-        // The session has to commit this start.
+        // The `TransactSession` has to commit this start offset before it returns records.
         if self.options.handling == Handling::Transaction {
             self.wakers.extend(self.reader.waker.take());
         }

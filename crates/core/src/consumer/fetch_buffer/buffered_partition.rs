@@ -35,7 +35,7 @@ impl BufferedItem {
     }
 }
 
-/// The part that a partition has in a rebalance.
+/// The stage that a partition has reached in a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ownership {
     /// The `assigned` callback has not returned yet. It may seek and pause.
@@ -51,16 +51,17 @@ pub(super) enum PartitionHealth {
     Good,
     /// The application was told of an error, and the driver retries.
     Retrying,
-    /// Only a seek continues the partition.
+    /// Fetching has stopped, and only a seek resumes it.
     Failed,
 }
 
 /// A partition of the application.
 #[derive(Debug)]
 pub(in crate::consumer) struct BufferedPartition {
-    /// The start of the assignment. A seek does not change it.
+    /// The start position that was given with the assignment. A seek does not change it.
     pub(super) assigned_start: StartAt,
-    /// The only topic to read and commit (KIP-848). [`Uuid::ZERO`] if the partition is assigned by name.
+    /// The id of the assigned topic (KIP-848). A recreated topic with the same name is neither read nor committed. [`Uuid::ZERO`] if the
+    /// partition is assigned by name.
     pub(super) owned_topic_id: Uuid,
     pub(super) id: FetchId,
     /// Where the driver starts when it sees a new `id`.
@@ -73,7 +74,7 @@ pub(in crate::consumer) struct BufferedPartition {
     pub(super) unread: UnreadRecords,
     pub(super) log: LogBounds,
     pub(super) reader: ReaderState,
-    /// It lags behind a stream, so use [`offsets`](Self::offsets).
+    /// This field does not include a stream's latest progress, so read it through [`offsets`](Self::offsets).
     offsets: PartitionOffsets,
 }
 
@@ -84,7 +85,7 @@ pub(super) struct UnreadRecords {
     pub(super) current: Option<FetchedBatches>,
     /// The broker that `current` came from.
     pub(super) current_node: NodeId,
-    /// Whether the reader verifies the next `current`, without the lock.
+    /// Whether the reader is verifying the batches that will become `current`. It does so outside the lock.
     pub(super) is_verifying: bool,
     pub(super) queue: VecDeque<BufferedItem>,
     /// The size of `queue`.
@@ -106,7 +107,7 @@ pub(super) struct ReaderState {
     pub(super) is_listed: bool,
     /// The partition's own reader, while it waits.
     pub(super) waker: Option<Waker>,
-    /// Whether the driver does not fetch until the reader has read more.
+    /// Whether the driver has stopped fetching this partition until its reader catches up.
     pub(super) is_behind: bool,
     /// Set while a stream has records of the current batches.
     lease: Option<StreamLease>,
@@ -222,7 +223,8 @@ impl BufferedPartition {
 }
 
 impl UnreadRecords {
-    /// Queues a response, and joins small ones. Otherwise an application that commits after each poll would fall further and further behind.
+    /// Queues a response, and merges small responses. Otherwise an application that commits after each poll would fall further and further
+    /// behind.
     pub(super) fn push(&mut self, node: NodeId, fetched: FetchedBatches, config: &ConsumerConfig) {
         self.bytes += fetched.size;
         match self.queue.back_mut() {

@@ -9,8 +9,8 @@ use crate::consumer::fetched_batches::SparseResponses;
 use crate::consumer::{FetchId, FetchPosition, FetchedBatches, Handling};
 use crate::error::Error;
 
-/// The next fetch from a broker is sent when less than this part of fetch.max.bytes is unread. This keeps the application busy
-/// with little memory.
+/// The next fetch from a broker is sent when less than this fraction of fetch.max.bytes is unread. This keeps the application busy with
+/// little memory.
 const READ_AHEAD_SHARE: usize = 4;
 
 impl FetchBuffer {
@@ -55,7 +55,7 @@ impl FetchBuffer {
         self.push_error(id, partition, error, PartitionHealth::Failed);
     }
 
-    /// Returns an error to the application while the driver retries: once, until a fetch has succeeded.
+    /// Reports an error to the application while the driver keeps retrying. No further error is reported until a fetch has succeeded.
     pub(in crate::consumer) fn report(&self, id: FetchId, partition: &TopicPartition, error: Error) {
         self.push_error(id, partition, error, PartitionHealth::Retrying);
     }
@@ -89,7 +89,7 @@ impl FetchBuffer {
                 buffered.unread.queue.push_back(BufferedItem::Batches(NodeId::MIN, empty));
             } else {
                 buffered.move_to(position, topic_id, &mut state.last_id);
-                // The session may have to commit this start.
+                // The `TransactSession` may have to commit this start offset before it returns records.
                 if state.options.handling == Handling::Transaction {
                     state.wakers.extend(state.reader.waker.take());
                 }
@@ -113,7 +113,8 @@ impl FetchBuffer {
                 return Some(read_ahead);
             }
             if share.bytes >= read_ahead && share.wake_at_bytes.replace(read_ahead / 2).is_none() {
-                // If the reader waits, the records are those of paused partitions, and the reader drops them.
+                // If the reader is waiting although the buffer is full, the records belong to paused partitions. Wake it so that it evicts
+                // them.
                 state.wakers.extend(state.reader.waker.take());
             }
             share.wake_at_bytes.is_none().then(|| limit - share.bytes)
@@ -154,7 +155,8 @@ impl FetchBuffer {
 }
 
 impl BufferState {
-    /// Marks the partitions as changed that may be [behind](FetchBuffer::is_behind) because of the records of others.
+    /// Marks partitions as changed if other partitions' records may have put them [behind](FetchBuffer::is_behind), so that the driver
+    /// checks them again.
     pub(super) fn review_crowded_shares(&mut self) {
         if !self.nodes.values().any(|share| share.needs_review) {
             return;

@@ -4,7 +4,8 @@
 //! [`FetchBuffer::take_changes`].
 //!
 //! Start with `BufferedPartition`. The driver adds records to it (`filling`), the application takes them (`reading`), and each such step is
-//! an event for its `PartitionOffsets`. They are under the buffer's lock (`positions`), but the buffer decides nothing about commits.
+//! an event for its `PartitionOffsets`. The offsets are protected by the buffer's lock (`positions`), but the buffer decides nothing about
+//! commits.
 
 mod assignment;
 mod buffered_partition;
@@ -55,7 +56,8 @@ struct BufferState {
     nodes: BTreeMap<NodeId, NodeShare>,
     compactor: ResponseCompactor,
     last_id: FetchId,
-    /// The positions of the last partitions that were given up with uncommitted records. A transaction with their results must not commit.
+    /// The positions of the partitions that were most recently lost while they had uncommitted records. A transaction that contains the
+    /// results of those records must not commit.
     lost: BTreeMap<TopicPartition, i64>,
     /// The version of the newest subscription that was applied to a partition.
     subscription_version: u64,
@@ -81,7 +83,7 @@ struct BufferOptions {
     reports_ends: bool,
 }
 
-/// The reader of all partitions that have none of their own.
+/// The reader for all partitions that do not have a dedicated reader.
 #[derive(Debug, Default)]
 struct SharedReader {
     /// The partitions that may have unread records. They take turns.
@@ -97,7 +99,7 @@ struct SharedReader {
 #[derive(Debug, Default)]
 struct OwnReaders {
     has_all: bool,
-    /// Single partitions, each with what to wake when it is no longer empty. They outlive assignments.
+    /// The partitions that have their own queue, each with the waker to call when that queue stops being empty. Queues outlive assignments.
     queues: BTreeMap<TopicPartition, Waker>,
 }
 
@@ -117,9 +119,11 @@ struct NodeShare {
     bytes: usize,
     /// The driver waits until at most this many bytes are left.
     wake_at_bytes: Option<usize>,
-    /// While partitions have their own readers: with more bytes than this, only readers that wait get records.
+    /// Above this many unread bytes, the driver fetches only for readers that are waiting. This applies while partitions have their own
+    /// readers.
     crowded_above: Option<usize>,
-    /// Whether records have arrived in a crowded share, so that the next fetch must leave out the readers that do not wait.
+    /// Whether records arrived while the unread bytes exceeded `crowded_above`. The next fetch must then skip the readers that are not
+    /// waiting.
     needs_review: bool,
 }
 
@@ -144,7 +148,7 @@ impl FetchBuffer {
         result
     }
 
-    /// Makes the ids differ from those of other consumers, whose records must not pass as records of this one.
+    /// Starts the assignment ids at a random value, so that a record from another consumer is not mistaken for one of ours.
     pub(super) fn randomize_ids(&self, seed: u64) {
         self.with(|state| state.last_id = FetchId::from_seed(seed));
     }
@@ -219,7 +223,8 @@ impl BufferState {
         );
     }
 
-    /// Whether the reader of a partition has nothing to read, and waits. An empty queue always does, because it may wait for its waker.
+    /// Whether the reader of a partition is waiting for records. An empty partition queue always counts as waiting, because its owner may
+    /// be waiting for the waker instead of polling.
     fn is_awaited(&self, partition: &TopicPartition) -> bool {
         let Some(buffered) = self.partitions.get(partition) else { return false };
         if self.own_readers.queues.contains_key(partition) {

@@ -16,7 +16,7 @@ pub struct PartitionStatus {
     pub delivered: Option<i64>,
     /// The offset after the handled records.
     pub handled: Option<i64>,
-    /// The offset that the group has.
+    /// The group's committed offset.
     pub committed: Option<i64>,
     /// Where the end of the partition was last reported.
     pub reported_end: Option<i64>,
@@ -149,7 +149,7 @@ impl FetchBuffer {
         });
     }
 
-    /// Binds a start that was chosen without the metadata to its topic. `id` is that of the assignment or seek.
+    /// Attaches the topic id to a start position that was chosen before the metadata was known. `id` is that of the assignment or seek.
     pub(in crate::consumer) fn note_topic_id(&self, id: FetchId, partition: &TopicPartition, topic_id: Uuid) {
         self.with_offsets(partition, |offsets| {
             let is_at_start = !offsets.has_sought_since(id) && offsets.delivered().is_none();

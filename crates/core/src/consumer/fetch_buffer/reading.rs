@@ -235,7 +235,7 @@ impl BufferState {
         buffered.offsets().stopped(position);
     }
 
-    /// Lets the driver fetch the partitions of the shared reader again that were left out in favour of other readers.
+    /// Lets the driver resume fetching those partitions of the shared reader that it skipped in favour of other readers.
     fn fetch_for_shared_reader(&mut self) {
         for (partition, buffered) in &mut self.partitions {
             if buffered.reader.is_behind && !self.own_readers.contains(partition) {

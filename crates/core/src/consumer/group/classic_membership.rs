@@ -206,8 +206,8 @@ impl ClassicMembership {
         turn.client.submit(target, request, turn.now)
     }
 
-    /// The longest wait of the member within a rebalance. The coordinator removes it if it has neither synced nor joined again
-    /// after max.poll.interval.ms.
+    /// The longest that the member may pause during a rebalance. The coordinator removes a member that has neither synced nor rejoined
+    /// within max.poll.interval.ms.
     fn rebalance_pause_max(&self) -> Duration {
         self.lifecycle.config.max_poll_interval / 2
     }
@@ -215,7 +215,8 @@ impl ClassicMembership {
     fn handle_join(&mut self, response: JoinGroupResponse, coordinator: NodeId, turn: &mut ConsumerTurn<'_>) {
         let member = &mut turn.state.group.member;
         let generation = latest_membership(self.unsynced.as_ref(), member).generation;
-        // A KIP-848 group has no leader, and its generations are member epochs. They can jump, and the member still has its partitions.
+        // A KIP-848 group has no leader, and its generations are member epochs. Those can skip values without the member losing its
+        // partitions.
         let has_missed_generation =
             response.generation_id > generation.saturating_add(1) && !response.leader.is_empty();
         member.member_id.clone_from(&response.member_id);
@@ -387,7 +388,7 @@ impl ClassicMembership {
         }
     }
 
-    /// Gives the partitions up as lost, and joins again.
+    /// Treats the partitions as lost, and rejoins the group.
     fn lose_generation(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
         self.cancel_requests(turn);
         turn.state.group.member.generation = -1;
@@ -405,7 +406,7 @@ impl ClassicMembership {
         self.repeat_join("the coordinator has not answered", turn);
     }
 
-    /// Gives the unsynced generation up if a lookup has named another coordinator than the one that has given it out.
+    /// Abandons the unsynced generation if the coordinator is no longer the broker that issued it.
     fn follow_coordinator(&mut self, turn: &mut ConsumerTurn<'_>) {
         let Some(unsynced) = &self.unsynced else { return };
         let Some(current) = turn.client.known_coordinator(&self.lifecycle.coordinator) else { return };
@@ -424,9 +425,9 @@ impl ClassicMembership {
 
     /// Returns a static member to its last synced generation, because its coordinator has moved or may have restarted.
     ///
-    /// `handle_join` then notices a generation that the group completes without this member, even if it has the unsynced one's number. The
-    /// price is that the member also loses its partitions if that generation was its own. A dynamic member need not pay it, because a
-    /// coordinator removes it when it does not join.
+    /// `handle_join` then notices if the group has completed a generation without this member, even one with the same number as the
+    /// unsynced generation. The price is a false alarm: the member also loses its partitions if it did belong to that generation. A dynamic
+    /// member does not need this precaution, because the coordinator removes it when it misses a join.
     fn forget_unsynced_generation(&mut self, turn: &mut ConsumerTurn<'_>) {
         if turn.state.group.member.instance_id.is_some() && self.unsynced.take().is_some() {
             self.heartbeats.cancel(turn.client);
@@ -470,7 +471,8 @@ impl ClassicMembership {
         }
         let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         let is_current = self.heartbeats.end().as_ref() == Some(member);
-        // After JoinGroup, the member has the latest generation. A new coordinator that refuses it may use that number again.
+        // During a join, ILLEGAL_GENERATION is expected only until JoinGroup has succeeded. After that the member has the latest
+        // generation, so the error comes from a new coordinator, which may reuse the generation's number.
         let has_joined = matches!(self.phase, ClassicPhase::Leading(_) | ClassicPhase::Syncing(_));
         let is_expected = turn.state.group.is_joining
             && (code == ErrorCode::REBALANCE_IN_PROGRESS
@@ -480,7 +482,7 @@ impl ClassicMembership {
         }
     }
 
-    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. Returns the error of any other one.
+    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. If the response has an error, returns its code.
     fn handle_rebalance_response(
         &mut self,
         completion: &Completion,

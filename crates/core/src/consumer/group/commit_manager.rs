@@ -30,13 +30,13 @@ use crate::network::{RequestToken, Versioned};
 use crate::requests::{COMMIT_WITH_EPOCH, OffsetAndMetadata, TopicIds, commit_request, commit_results};
 use crate::time::Instant;
 
-/// An asynchronous commit fails if this many calls wait.
+/// An asynchronous commit fails if this many calls are already waiting.
 const CALLS_MAX: usize = 10_000;
 
 /// How long auto-commit waits for fresh metadata if partitions are paused.
 const REFRESH_TIME: Duration = Duration::from_millis(200);
 
-/// A close keeps this part of its time for leaving the group, if the last commit does not end.
+/// The fraction of the close timeout that is reserved for leaving the group, in case the last commit does not complete.
 const LEAVE_SHARE: u32 = 4;
 
 /// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (transactions_82).
@@ -62,9 +62,9 @@ struct CommitInFlight {
     offsets: OffsetsToCommit,
     topic_ids: TopicIds,
     calls: Vec<CommitCall>,
-    /// Whether it has offsets of auto-commit.
+    /// Whether the request includes auto-committed offsets.
     is_automatic: bool,
-    /// Whether it has the last offsets of revoked partitions.
+    /// Whether the request includes the final offsets of revoked partitions.
     ends_release: bool,
     /// Whether it was sent during a classic rebalance.
     was_joining: bool,
@@ -72,7 +72,7 @@ struct CommitInFlight {
 
 /// Commits offsets, for calls of the application and for auto-commit.
 ///
-/// It sends unchanged offsets too. The coordinator may have others by now, for example from a delayed request (consumer_80).
+/// Unchanged offsets are sent too, because a delayed request may have overwritten them at the coordinator (consumer_80).
 #[derive(Debug)]
 pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
@@ -124,7 +124,8 @@ impl CommitManager {
                 self.calls.push_back(call);
             }
         }
-        // Only a look-up needs this set, so it costs nothing while no partition waits for one.
+        // Only the lookup of committed offsets needs to know which partitions are being committed, so we check just the partitions that are
+        // waiting for such a lookup.
         let group = &mut turn.state.group;
         let in_flight = self.in_flight.iter().map(|commit| &commit.offsets);
         let pending = self.calls.iter().map(|call| &call.offsets).chain(in_flight);
@@ -160,7 +161,8 @@ impl CommitManager {
         if !self.config.auto_commit || turn.now < self.auto_commit_at && group.released.is_none() {
             return OffsetsToCommit::new();
         }
-        // No fetch shows that the topic of a paused partition was created again, and older brokers commit by name (consumer_84).
+        // A paused partition is not fetched, so we would not notice if its topic were recreated. Older brokers commit by topic name, and
+        // would apply the old offset to the new topic, so we refresh the metadata first (consumer_84).
         let can_wait = !self.is_closing && group.released.is_none();
         if !std::mem::take(&mut self.has_requested_metadata)
             && can_wait
@@ -177,7 +179,8 @@ impl CommitManager {
         };
         let (metadata, mut handled) =
             (&turn.client.metadata, turn.state.buffer.positions(PartitionOffsets::committable));
-        // Older brokers know only the name of a topic, and a missing one may be created again at any moment.
+        // Skip topics that are missing. Such a topic may be recreated at any moment, and older brokers would apply the offset to the new
+        // topic, because they commit by name.
         handled.retain(|(partition, _, id)| {
             !is_recreated(partition, *id, metadata)
                 && !metadata.may_be_recreated(&partition.topic)
@@ -211,7 +214,7 @@ impl CommitManager {
             offsets.extend(call.offsets.clone());
             calls.push(call);
         }
-        // While the metadata lacks a topic, its offsets may come from two topics with that name.
+        // While a topic is missing from the metadata, the waiting offsets may belong to both a deleted topic and its replacement.
         let mixed = TopicIds::ambiguous(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
         if !mixed.is_empty() {
             offsets.retain(|partition, _| !mixed.contains(&partition.topic));
@@ -229,7 +232,7 @@ impl CommitManager {
         let is_last = self.calls.is_empty() || !self.is_closing;
         let mut offsets = if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
         let is_automatic = !offsets.is_empty();
-        // A call from before these positions must not be sent after them.
+        // Take the calls again, because a call that was made before we read these positions must not be sent after them.
         self.take_calls(turn);
         let mut calls = self.merge_calls(&mut offsets, turn);
         let group = &mut turn.state.group;
@@ -319,7 +322,8 @@ impl CommitManager {
         let group = &mut turn.state.group;
         let is_current = commit.member == group.member;
         let is_member = group.member.has_generation() && commit.member.member_id == group.member.member_id;
-        // A rebalance ends the generation at the coordinator before the member has the next one. That costs no partitions.
+        // During a rebalance, the coordinator ends the old generation before the member learns the new one. A commit that is rejected in
+        // this window does not mean that the member has lost its partitions.
         let is_overtaken = is_member && (commit.was_joining || group.is_joining || !is_current);
         match code {
             ErrorCode::ILLEGAL_GENERATION | ErrorCode::REBALANCE_IN_PROGRESS if is_overtaken => {
@@ -365,7 +369,7 @@ impl CommitManager {
     }
 }
 
-/// Whether an offset is of a deleted topic, and would skip records of a new one with its name.
+/// Whether an offset belongs to a deleted topic, and would skip records of a new one with its name.
 fn is_recreated(partition: &TopicPartition, topic_id: Uuid, metadata: &Metadata) -> bool {
     let current = metadata.cluster().topic_id(&partition.topic);
     !topic_id.is_zero() && current.is_some_and(|current| current != topic_id)
@@ -494,9 +498,10 @@ pub type RecordOffsets = BTreeMap<TopicPartition, (OffsetAndMetadata, RecordOrig
 /// The offsets to commit.
 #[derive(Clone, Debug)]
 pub enum CommitScope {
-    /// All records that polls have returned. With stored offsets or partition readers, only the handled ones.
+    /// All records that polls have returned. If the application stores offsets or uses partition readers, only the handled records are
+    /// included.
     All,
-    /// All records of this partition that polls have returned. With stored offsets, only the handled ones.
+    /// All records of this partition that polls have returned. If the application stores offsets, only the handled records are included.
     Partition(TopicPartition),
     /// These offsets.
     Offsets(OffsetsByPartition),

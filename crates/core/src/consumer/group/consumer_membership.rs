@@ -39,7 +39,8 @@ const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long TCP may still deliver a heartbeat after its connection was closed.
 const LATE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// How often a heartbeat has all fields. A coordinator that has lost its log may have another assignment for the member's epoch.
+/// How often a heartbeat has all fields. This repairs the assignment if the coordinator has lost part of its log, and now has a different
+/// assignment for the member's epoch.
 const FULL_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// After this many heartbeats that were denied because of a topic, the membership ends with that error.
@@ -54,7 +55,7 @@ struct UnsentFields {
 }
 
 impl UnsentFields {
-    /// The coordinator answers such a heartbeat with the whole assignment, so that a lost response does no harm.
+    /// The coordinator answers a heartbeat with all fields with the whole assignment, so that a lost response does no harm.
     const ALL: Self = Self { settings: true, subscription: true, partitions: true };
 }
 
@@ -62,16 +63,17 @@ impl UnsentFields {
 #[derive(Debug)]
 pub(super) struct ConsumerMembership {
     lifecycle: MemberLifecycle,
-    /// It stays the same until the client ends.
+    /// The member id, which stays the same for the lifetime of the client.
     member_id: String,
     reconciliation: Reconciliation,
     unsent: UnsentFields,
-    /// Whether the coordinator may have a pattern of this member. Only an empty one removes it.
+    /// Whether the coordinator may have a subscription pattern for this member. Omitting the field does not remove it; only sending an
+    /// empty pattern does.
     has_sent_regex: bool,
     heartbeat: Option<RequestToken>,
     heartbeat_at: Instant,
-    /// Until this time, heartbeats have all fields.
-    /// One that was given up may still arrive, and get the only response with a new assignment.
+    /// Until this time, heartbeats have all fields. A heartbeat that timed out may still reach the coordinator, and its lost response may
+    /// be the only one that carries a new assignment.
     sends_all_until: Instant,
     sent_all_at: Instant,
 }
@@ -93,7 +95,7 @@ impl ConsumerMembership {
 
     /// Joins as a new member, with epoch 0.
     fn join(&mut self, turn: &mut ConsumerTurn<'_>) {
-        // A retry of it would end the new membership, which has the same id.
+        // Cancel the pending request to leave. If it were retried, it would end the new membership, which uses the same member id.
         if let Some(leaving) = self.lifecycle.leaving.take() {
             turn.client.cancel(leaving);
         }
@@ -183,12 +185,14 @@ impl ConsumerMembership {
                 if let Some(assignment) = response.assignment {
                     let reported = self.reconciliation.reported();
                     self.reconciliation.set_target(assignment);
-                    // No change releases a partition that the member never took, but the coordinator waits for it.
+                    // The coordinator may withdraw a partition that the member had reported but not taken yet. No revocation will run for
+                    // it, but the coordinator is waiting for its release, so send the list of partitions again.
                     self.unsent.partitions |=
                         reported.difference(&self.reconciliation.reported()).next().is_some();
                 }
             }
-            // In response to a join they are errors: the group has another protocol, for example.
+            // These codes mean that the membership is lost. In response to a join, they are real errors instead, for example because the
+            // group uses another protocol.
             code @ (ErrorCode::FENCED_MEMBER_EPOCH
             | ErrorCode::UNKNOWN_MEMBER_ID
             | ErrorCode::GROUP_ID_NOT_FOUND)
@@ -298,7 +302,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
 /// The pause before partitions whose `assigned` callback has failed are assigned again.
 const CALLBACK_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Partitions with the ids of their topics. A topic that was deleted and created again has other partitions.
+/// Partitions with the ids of their topics. The partitions of a recreated topic count as different partitions.
 type IdentifiedPartitions = BTreeSet<(Uuid, TopicPartition)>;
 
 /// The assignment that the coordinator wants, and the one that the member has.

@@ -66,8 +66,8 @@ pub fn encode_subscription(member: &GroupMember, assignor: Assignor) -> Result<B
     encode(&subscription, ConsumerProtocolSubscription::VERSIONS.max)
 }
 
-/// Encodes the owned partitions for the sticky assignors. They are older than the fields for this, and Java's leader reads only the user
-/// data.
+/// Encodes the owned partitions for the sticky assignors. These assignors predate the protocol's fields for owned partitions, and a Java
+/// group leader reads only the user data.
 fn encode_user_data(member: &GroupMember, assignor: Assignor) -> Result<Option<Bytes>, EncodeError> {
     let Some(generation) = member.generation else { return Ok(None) };
     let mut encoder = Encoder::new();

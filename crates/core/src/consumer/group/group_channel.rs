@@ -52,8 +52,8 @@ pub enum GroupMembershipOperation {
     RemainInGroup,
 }
 
-/// The poll of a stream continues when the application stops waiting for it. So the driver wakes it regularly, to see whether the
-/// application still waits.
+/// The state of a stream's poll. The stream is not told when the application stops waiting for it, so the driver wakes it regularly to find
+/// out whether the application is still polling.
 #[derive(Debug)]
 pub(super) enum StreamPoll {
     Waiting(Waker),
@@ -64,12 +64,12 @@ pub(super) enum StreamPoll {
 /// The application's polls.
 #[derive(Debug, Default)]
 pub(super) struct PollActivity {
-    /// The number of polls that wait now.
+    /// The number of polls that are currently waiting.
     pub(super) running: usize,
     pub(super) ended_at: Instant,
     /// The running poll, if it belongs to a stream.
     pub(super) stream: Option<StreamPoll>,
-    /// When the callback that runs now has begun. Its time counts for max.poll.interval.ms, also within a poll.
+    /// When the current callback began. Its duration counts against max.poll.interval.ms, even if it runs inside a poll.
     pub(super) callback_began_at: Option<Instant>,
     /// Whether a poll has begun since the last subscription or the end of the last membership.
     pub(super) has_begun: bool,
@@ -99,7 +99,7 @@ pub(super) struct WantedSubscription {
     /// Whether the member must release its partitions and leave before it follows `selection`.
     ///
     /// The driver sees only the latest selection. Without this, `unsubscribe` and `subscribe` in quick succession would cancel out, and a
-    /// program that wants to return to its last commit would continue behind the record at which it has failed.
+    /// program that wants to return to its last commit would instead skip the record on which it failed.
     pub(super) must_leave: bool,
     pub(super) on_leave: GroupMembershipOperation,
 }
@@ -117,7 +117,7 @@ pub(super) struct ChannelState {
     pub(super) readers: Option<PartitionReaders>,
     /// Whether the consumer is, or tries to become, a member.
     pub(super) is_member: bool,
-    /// Whether it has ever been one. Other members may then own the partitions that it does not have.
+    /// Whether the consumer has ever been a member. Other members may then own the partitions that it does not have.
     pub(super) has_been_member: bool,
     /// Whether the next transaction must commit the unchanged offsets too.
     pub(super) is_renewal_due: bool,
@@ -140,7 +140,7 @@ impl ChannelState {
         self.errors.pop_front_if(|error| !error.is_fatal()).or_else(|| self.errors.front().cloned())
     }
 
-    /// Whether the member has left its group, and has no subscription that the driver has not seen.
+    /// Whether the member has left its group, and no new subscription is waiting for the driver.
     pub(super) fn is_outside(&self) -> bool {
         !self.is_member && !self.subscription.is_new
     }
@@ -156,9 +156,10 @@ impl ChannelState {
 pub(super) struct GroupChannel {
     state: Mutex<ChannelState>,
     buffer: Arc<FetchBuffer>,
-    /// From this time on, the session may have ended. The driver moves it in each turn, so it passes while the process is frozen.
+    /// The time at which the application's permission to read records expires, because the session may have ended by then. The driver
+    /// extends it in every turn, so it expires when the process is frozen.
     readable_until: AtomicU64,
-    /// Notified when a reader loses a right.
+    /// Notified when a partition reader is no longer allowed to read or to commit.
     pub(super) reader_rights: Event,
 }
 
@@ -219,7 +220,7 @@ impl GroupChannel {
         held.into_iter().for_each(Waker::wake);
     }
 
-    /// Returns records only of the topics that the application subscribes to now.
+    /// Hides the fetched records of topics that the application no longer subscribes to.
     pub(super) fn hide_unsubscribed(&self) {
         let state = self.lock();
         let (selection, version) = (state.subscription.selection.clone(), state.subscription.version);
@@ -331,7 +332,7 @@ impl GroupChannel {
         self.update(|state| state.readers.as_mut().map(|readers| readers.assign(partitions)));
     }
 
-    /// Returns no more records of these partitions. Their offsets can still be committed.
+    /// Stops delivering records of these partitions. Their offsets can still be committed.
     pub(super) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.revoke(partitions);
         self.lock()
@@ -353,7 +354,7 @@ impl GroupChannel {
         self.reader_rights.notify(usize::MAX);
     }
 
-    /// Replaces dropped readers whose backoff is over. Returns when the next one is.
+    /// Replaces dropped readers whose backoff is over. Returns the time at which the next backoff ends.
     pub(super) fn replace_readers(&self, now: Instant) -> Instant {
         let mut state = self.lock();
         let Some(readers) = &mut state.readers else { return Instant::FAR_FUTURE };
@@ -364,7 +365,7 @@ impl GroupChannel {
         next_at
     }
 
-    /// Returns an error from the next poll.
+    /// Queues an error for the next poll to return.
     pub(super) fn fail(&self, error: Error) {
         self.update(|state| {
             state.errors.truncate(ERRORS_MAX - 1);
@@ -411,7 +412,7 @@ impl PartitionReaders {
         }
     }
 
-    /// Ends the reading of partitions. Their readers keep at most `right`.
+    /// Ends the reading of partitions. Afterwards, their readers may do no more than `right` allows.
     pub(super) fn revoke(&mut self, partitions: &BTreeSet<TopicPartition>, right: ReaderPermission) {
         self.delayed.retain(|(_, partition)| !partitions.contains(partition));
         for partition in partitions {

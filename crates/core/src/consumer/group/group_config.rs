@@ -118,8 +118,8 @@ impl GroupConfig {
         self.assignors.iter().all(|assignor| assignor.is_cooperative())
     }
 
-    /// heartbeat.interval.ms, but at most half of max.poll.interval.ms. A rebalance waits only that long, so members with rarer
-    /// heartbeats would remove each other for ever.
+    /// heartbeat.interval.ms, but at most half of max.poll.interval.ms. A rebalance waits only for max.poll.interval.ms, so members with
+    /// less frequent heartbeats would miss it, be removed, and trigger the next rebalance forever.
     pub(super) fn classic_heartbeat_interval(&self) -> Duration {
         self.heartbeat_interval.min((self.max_poll_interval / 2).max(Duration::from_millis(100)))
     }

@@ -29,9 +29,9 @@ use crate::signal::Signal;
 use crate::sync::EventListener;
 use crate::time::{Instant, WallClock};
 
-/// A close keeps this part of its timeout for the last commit and for leaving the group.
+/// The fraction of the close timeout that is reserved for the last commit and for leaving the group.
 const CLOSE_RESERVE_SHARE: u32 = 3;
-/// The most time that a close keeps for them.
+/// The upper limit of that reserved time.
 const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
 
 /// The future result of a commit. Dropping it does not cancel the commit.
@@ -126,13 +126,13 @@ impl GroupHandle {
         self.consumer.assign(starts);
     }
 
-    /// Whether the consumer is, or tries to become, a member. It is still one while it releases its partitions.
+    /// Whether the consumer is, or tries to become, a member. It remains a member while it releases its partitions.
     pub fn is_member(&self) -> bool {
         self.channel.lock().is_member
     }
 
-    /// Whether the application has left its topics and subscribed again, so that the partitions that it still has are those of the past.
-    /// Only the callback of their revocation may use them.
+    /// Whether the application has unsubscribed and subscribed again, so that its remaining partitions belong to the old subscription. Only
+    /// the callback that revokes them may still use them.
     pub fn awaits_new_assignment(&self) -> bool {
         let state = self.channel.lock();
         let has_subscribed_again = state.subscription.must_leave && state.subscription.selection.is_some();
@@ -160,7 +160,7 @@ impl GroupHandle {
         self.channel.lock().subscription.on_leave = operation;
     }
 
-    /// Describes what a member that has not left its group yet waits for.
+    /// Describes what is keeping the member from leaving its group.
     pub fn leave_wait_reason(&self) -> &'static str {
         if self.channel.has_events() {
             "the rebalance listener"
@@ -258,7 +258,7 @@ impl GroupHandle {
 
     /// Whether the application may take records. It must not while its session may have ended, after a freeze of the process.
     ///
-    /// It takes no lock. With an earlier time than the current one, it only misses a freeze that the driver has not noticed yet.
+    /// This takes no lock. The caller may pass a slightly stale time, at the risk of missing a freeze that the driver has not noticed yet.
     #[inline]
     pub fn is_readable(&self, now: Instant) -> bool {
         self.channel.is_readable(now)
@@ -359,7 +359,7 @@ impl GroupHandle {
         cx: &mut Context<'_>,
         now: Instant,
     ) -> Poll<Option<Result<FetchedBatches>>> {
-        // First, so that a revocation after the next check wakes the reader.
+        // Register the waker first, so that a revocation right after the check below still wakes the reader.
         let readable = self.poll_readable(cx, now);
         if self.channel.lock().reader_right(partition) != Some(ReaderPermission::Read) {
             return Poll::Ready(None);
@@ -374,7 +374,7 @@ impl GroupHandle {
         state.reader_right(partition).filter(|_| !state.is_closed).unwrap_or(ReaderPermission::Nothing)
     }
 
-    /// Returns a future that completes when a reader of any partition loses a right, or ends.
+    /// Returns a future that completes when a reader of any partition is no longer allowed to read or commit, or is dropped.
     pub fn listen_to_reader_rights(&self) -> EventListener {
         self.channel.reader_rights.listen()
     }
@@ -424,7 +424,7 @@ impl GroupHandle {
     fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit> {
         let buffer = &self.consumer.buffer;
         match (buffer.handling(), &scope) {
-            // Such a commit could pass an aborted batch, or a record whose handler still runs.
+            // This commit could skip the records of an aborted transaction, or a record whose handler is still running.
             (handling @ Handling::Transaction, _)
             | (handling @ Handling::Processor, CommitScope::Offsets(_) | CommitScope::Records(_)) => {
                 return Err(errors::wrong_handling("commit these offsets", handling));
@@ -495,8 +495,8 @@ impl GroupHandle {
     /// Sets how records become handled. The type that takes the consumer over calls this once, before its first poll.
     pub fn convert(&self, handling: Handling) {
         let buffer = &self.consumer.buffer;
-        // The first offset that a processor stores would also cover the records that were polled before but not handled, so it gets those
-        // again. A session rewinds before each poll anyway.
+        // The first offset that a processor stores would also cover the records that were polled before but not handled, so rewind and
+        // deliver them to the processor. A `TransactSession` rewinds before each poll anyway.
         if handling == Handling::Processor {
             for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
                 buffer.rewind(&partition, true);
@@ -509,7 +509,7 @@ impl GroupHandle {
     /// Checks whether the application may [store](Self::store_record) records itself.
     ///
     /// # Errors
-    /// Its records become handled in another way.
+    /// The consumer's `Handling` mode does not allow it.
     pub fn check_store(&self) -> Result<()> {
         match self.consumer.buffer.handling() {
             Handling::Store | Handling::Librdkafka { .. } => Ok(()),
@@ -517,7 +517,8 @@ impl GroupHandle {
         }
     }
 
-    /// Marks all records before this offset as handled. `origin` is that of the last one, and a record of a deleted topic is ignored.
+    /// Marks all records before this offset as handled. `origin` is the origin of the last such record. A record of a deleted topic is
+    /// ignored.
     ///
     /// Returns false and does nothing if the partition is not assigned, or was revoked since the record's poll.
     pub fn store_record(
@@ -570,7 +571,7 @@ impl GroupHandle {
         may_commit && !(self.unsaved_starts().is_empty() && self.offsets_to_renew(&state).is_empty())
     }
 
-    /// Leaves out the starts in topics that were created again, because their commit would fail.
+    /// Returns the start offsets that a transaction must commit. Recreated topics are skipped, because their commit would fail.
     fn unsaved_starts(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
         let depends_on_time = self.config.consumer.reset_depends_on_time();
         let mut starts = self.consumer.buffer.positions(|offsets| offsets.unsaved_start(depends_on_time));
@@ -581,13 +582,14 @@ impl GroupHandle {
         starts
     }
 
-    /// Leaves out the offsets of topics that were deleted or created again, because their commit would fail.
+    /// Returns the unchanged offsets to commit again. Deleted and recreated topics are skipped, because their commit would fail.
     fn offsets_to_renew(&self, state: &ChannelState) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
         if !state.is_renewal_due {
             return Vec::new();
         }
         let mut offsets = self.consumer.buffer.collect(|partition, buffered| {
-            // Only a fetch shows in time that the topic was created again, and older brokers commit by name.
+            // Renew only partitions that are being fetched. For the others, we would not notice in time that their topic was recreated, and
+            // older brokers would apply the old offset to the new topic.
             let position = buffered.offsets().renewable().filter(|_| buffered.is_fetched())?;
             Some((partition.clone(), position, buffered.offsets().origin().topic_id))
         });
@@ -621,7 +623,8 @@ impl GroupHandle {
         positions.extend(self.unsaved_starts());
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         if !is_subscribed || state.member.has_generation() {
-            // Only this transaction tries it, so an offset that the coordinator refuses cannot stop the other partitions.
+            // Each renewal is attempted in one transaction only, so an offset that the coordinator rejects cannot block the other
+            // partitions.
             positions.extend(self.offsets_to_renew(&state));
             state.is_renewal_due = false;
         }
@@ -667,7 +670,8 @@ impl GroupHandle {
     /// Moves all partitions back to their last commit, or to where the consumer has started them. This needs no request.
     ///
     /// # Errors
-    /// A processor or a [`TransactLoop`](super::TransactLoop) reads. The open transaction would commit its results without their offsets.
+    /// A processor or a [`TransactLoop`](super::TransactLoop) owns the consumer. After a rewind, an open transaction would commit its
+    /// results without their offsets.
     pub fn rewind(&self) -> Result<()> {
         if let handling @ (Handling::Transaction | Handling::Processor) = self.consumer.buffer.handling() {
             return Err(errors::wrong_handling("rewind", handling));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{GroupConfig, GroupProtocol};
 use crate::time::Instant;
 
-/// A shorter time without a turn of the driver is never a freeze.
+/// The shortest gap between two turns of the driver that can count as a freeze of the process.
 const FREEZE_MIN: Duration = Duration::from_secs(1);
 
 /// What the member must do after a freeze, before it returns records again.
@@ -25,15 +25,15 @@ const OUTAGE_CHECK_MARGIN: Duration = Duration::from_secs(1);
 enum OutageCheck {
     None,
     CutOffSince(Instant),
-    /// A broker is connected again. The wait has an end, because a dead coordinator must not stop the records.
+    /// A broker is connected again. Records are held back until this time at most, because a dead coordinator must not stop consumption.
     HoldsRecordsUntil(Instant),
 }
 
 /// Notices the three ways in which a session ends without a word from the coordinator.
 ///
 /// If heartbeats have no response, the member loses its partitions (consumer_39). That timeout counts from the first such heartbeat, so
-/// that a shorter move of the coordinator costs no partitions (consumer_35). With KIP-848 the broker does not report its timeout. The
-/// default of session.timeout.ms is the broker's default too.
+/// that a shorter move of the coordinator costs no partitions (consumer_35). With KIP-848, the broker does not report its session timeout,
+/// so we use the default of session.timeout.ms, which equals the broker's default.
 ///
 /// If the process was frozen, it has sent no heartbeats. Its records then wait until the coordinator accepts one (consumer_98).
 ///
@@ -64,7 +64,8 @@ impl MemberSession {
         }
     }
 
-    /// Takes the coordinator's interval (KIP-848). Its session usually lasts three intervals or more, and one may have passed before a freeze.
+    /// Adopts the coordinator's heartbeat interval (KIP-848). The session timeout is usually at least three intervals, and one of them may
+    /// already have passed when a freeze begins, so a gap of two intervals counts as a freeze.
     pub(super) fn set_heartbeat_interval(&mut self, interval: Duration) {
         self.freeze_time = (interval * 2).max(FREEZE_MIN);
     }
@@ -142,7 +143,7 @@ impl MemberSession {
         }
     }
 
-    /// Repeats an open check at once for a new generation.
+    /// Handles a new generation. If a heartbeat is in flight to confirm the session after a freeze, a new one must be sent.
     pub(super) fn note_new_generation(&mut self) {
         if self.check == FreezeCheck::Sent {
             self.check = FreezeCheck::Due;

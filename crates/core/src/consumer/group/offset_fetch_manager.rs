@@ -144,7 +144,8 @@ impl OffsetFetchManager {
         }
     }
 
-    /// An error never means that there is no offset: auto.offset.reset would lose or repeat records (field_37).
+    /// Retries the lookup after an error. We must never treat an error as "no committed offset", because auto.offset.reset would then skip
+    /// or repeat records (field_37).
     fn ask_again(&mut self, partition: TopicPartition, error: Error, turn: &mut ConsumerTurn<'_>) {
         match error.code() {
             Some(code @ (ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID)) => {

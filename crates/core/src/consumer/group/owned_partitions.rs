@@ -178,7 +178,8 @@ impl OwnedPartitions {
                     self.to_add.take().map(|added| self.add(&added, turn))
                 }
                 ChangeStep::Adding => {
-                    // With KIP-848, the membership assigns such partitions again.
+                    // With KIP-848, partitions whose `assigned` callback failed are dropped here, and the membership assigns them again
+                    // later.
                     if self.config.protocol == GroupProtocol::Consumer
                         && self.channel.lock().has_callback_failed
                     {

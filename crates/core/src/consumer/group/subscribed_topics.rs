@@ -30,7 +30,7 @@ pub(super) struct SubscribedTopics {
     missing: MissingTopics,
     /// The missing topics for which the application has got an error.
     reported_missing: BTreeSet<Arc<str>>,
-    /// The topics whose refusal the application knows.
+    /// The topics whose error was already reported to the application.
     refused: BTreeSet<Arc<str>>,
     topic_ids: TopicIdCheck,
 }
@@ -94,7 +94,7 @@ impl SubscribedTopics {
     }
 
     fn select(&mut self, selection: Option<TopicSelection>, metadata: &mut Metadata) {
-        // The coordinator assigns the topics of its pattern by id, so their names need all topics, too.
+        // With a broker-side pattern, the coordinator assigns topics by id, so we need the metadata of all topics to find their names.
         let is_pattern = !matches!(selection, None | Some(TopicSelection::Names(_)));
         metadata.set_topics(if is_pattern { MetadataTopics::All } else { MetadataTopics::Wanted });
         if is_pattern {
@@ -137,7 +137,8 @@ impl SubscribedTopics {
         // Ask again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
         self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
-        // A poll returns errors first, so an error for each refresh could keep the records of the other topics from the application.
+        // Report each missing topic only once. A poll returns errors before records, so an error after every refresh could starve the other
+        // topics.
         self.reported_missing.retain(|topic| {
             self.names.contains(topic) && metadata.missing_topic_answered_at(topic).is_some()
         });

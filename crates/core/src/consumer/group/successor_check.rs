@@ -19,7 +19,8 @@ use crate::cluster::TopicPartition;
 use crate::network::{Lane, RequestToken};
 use crate::time::Instant;
 
-/// One check after the first assignment of a static member. So it causes at most one rebalance.
+/// Checks for partitions without an owner after a static member's first assignment. The check runs only once, so it causes at most one
+/// rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SuccessorCheck {
     Done,
@@ -61,7 +62,7 @@ impl SuccessorCheck {
     ) -> bool {
         let response = turn.client.decode::<DescribeGroupsRequest>(&completion, turn.now);
         let group = response.ok().and_then(|mut response| response.groups.pop());
-        // An error says nothing about the owners. Only a missing right would be the same in each attempt.
+        // An error says nothing about the owners, so retry, unless a permission is missing and every attempt would fail.
         if let Some(code) = group.as_ref().map(|group| group.error_code)
             && ![ErrorCode::NONE, ErrorCode::GROUP_AUTHORIZATION_FAILED].contains(&code)
         {
@@ -78,7 +79,8 @@ impl SuccessorCheck {
     }
 }
 
-/// Returns the partitions that are assigned, or that another member has had. That one joins again when it has revoked them.
+/// Returns the partitions that are assigned, or that another member owned before. Such a member triggers a rebalance itself once it has
+/// revoked them.
 ///
 /// None if the group is rebalancing, or its description is unusable.
 fn taken_partitions(group: DescribedGroup, own_id: &str) -> Option<BTreeSet<TopicPartition>> {

@@ -29,8 +29,8 @@ impl TransactLoop {
         Self { group, transactions }
     }
 
-    /// Waits for the end of the previous transaction. Unless it is committed, the consumer returns its records again. Returns an error
-    /// for the application if that has discarded one of its seeks.
+    /// Waits for the end of the previous transaction. Unless it was committed, its records are redelivered. Returns an error for the
+    /// application if the abort discarded one of its seeks.
     ///
     /// # Errors
     /// The result is not known yet, or the producer has failed. The application must not poll.
@@ -48,8 +48,8 @@ impl TransactLoop {
         self.group.has_start_to_commit()
     }
 
-    /// Commits where partitions start, and the offsets to renew, in a transaction without records. A delayed OffsetCommit could
-    /// overwrite later offsets, but the coordinator refuses a delayed transaction.
+    /// Commits the start offsets of partitions, and the offsets to renew, in a transaction without records. A plain OffsetCommit would be
+    /// unsafe, because a delayed one could overwrite later offsets, whereas the coordinator rejects a delayed transaction.
     ///
     /// # Errors
     /// Those of [`commit`](Self::commit).
@@ -97,7 +97,8 @@ impl TransactLoop {
     /// The transaction was aborted for a cause that would repeat, the result is not known yet, or the producer has failed.
     pub async fn commit(&self) -> Result<Option<TransactionFailure>, TransactionError> {
         match self.group.transaction_offsets() {
-            // If the offsets are refused, the commit returns the same error, or it was started before.
+            // The result can be ignored. If the offsets are refused, either the commit below returns the same error, or that commit had
+            // already begun.
             Ok(offsets) => drop(self.transactions.add_offsets(offsets)),
             Err(failure) => self.transactions.fail(failure),
         }

@@ -2,12 +2,12 @@
 //!
 //! The type is pure, and changes only through its events. These invariants hold after each of them:
 //!
-//! 1. A commit passes an offset only if its record was handled, if it holds nothing to deliver (a compacted or aborted record, or a
+//! 1. A commit moves past an offset only if its record was handled, if it holds nothing to deliver (a compacted or aborted record, or a
 //!    transaction marker), or if a seek, a reset or an explicitly named offset has skipped it.
-//! 2. A seek or a reset never covers an earlier record that is still in work.
-//! 3. A new assignment starts at the group's commit, unless the program names a start.
-//! 4. Once everything is handled, the next commit reaches the position. Where the program stores offsets, a seek stores nothing, so
-//!    commits pass what it has skipped only with the next stored record.
+//! 2. A seek or a reset never lets a commit move past an earlier record that the application is still processing.
+//! 3. A new assignment starts at the group's commit, unless the program chooses a start position.
+//! 4. Once everything is handled, the next commit reaches the position. Where the program stores offsets, a seek stores nothing, so commits
+//!    move past the skipped range only when the next record is stored.
 //!
 //! For example, a poll delivers the records 10 to 19, and another task seeks to 50. The position is 50 at once, but auto-commit keeps
 //! writing 10, because the work on those records may still fail. When the next poll shows that they are handled, it writes 50.
@@ -80,7 +80,7 @@ pub(super) struct PartitionOffsets {
     metadata: String,
     /// Where a rewind continues: the last confirmed commit, or else the start of the assignment or of the last seek.
     restart: Option<FetchPosition>,
-    /// Whether the program has named a start that `handled` has not reached yet.
+    /// Whether the program has chosen a start position that `handled` has not reached yet.
     is_skipping: bool,
     /// The program's last commit, until the coordinator confirms it.
     sent: Option<FetchPosition>,
@@ -96,7 +96,8 @@ struct OffsetsOrigin {
     assignment: FetchId,
     /// The last seek or rewind, or else the assignment.
     seek: FetchId,
-    /// The last reset that has led back, with the lowest offset to which any has. Earlier records from there on may be gone from the log.
+    /// The last reset that moved the position backwards, and the lowest offset that any such reset has reached. Records at or after that
+    /// offset that were delivered earlier may no longer be in the log.
     truncation: Option<(FetchId, i64)>,
     /// [`Uuid::ZERO`] if the topic is not known.
     topic_id: Uuid,
@@ -148,7 +149,7 @@ impl PartitionOffsets {
         self.catch_up();
     }
 
-    /// The program asks for the next records, so it has handled the earlier ones, unless it declares that in another way.
+    /// The program polls again. This marks the earlier records as handled, unless the `Handling` mode uses another signal.
     pub(super) fn handled(&mut self) {
         if self.handling == Handling::NextPoll {
             (self.work_end, self.handled) = (None, None);
@@ -183,8 +184,8 @@ impl PartitionOffsets {
         }
     }
 
-    /// The program asks for a seek. Returns false if the seek must wait, because the open transaction has records of the partition. It
-    /// would erase both the offset to commit with their results, and the one to return to after an abort.
+    /// The program asks for a seek. Returns false if the seek must wait, because the open transaction has records of the partition. Seeking
+    /// now would erase both the offset to commit with their results, and the one to return to after an abort.
     pub(super) fn seek_requested(&mut self, start: StartAt) -> bool {
         let must_wait = self.is_in_transaction();
         self.deferred_seek = must_wait.then_some(start);
@@ -208,7 +209,8 @@ impl PartitionOffsets {
         self.start_at(id, target);
     }
 
-    /// The program gives up its records in work, and wants them again. Returns where to fetch, unless the start is still being looked up.
+    /// The program abandons the records that it has not handled, and wants them redelivered. Returns where to fetch from, unless the start
+    /// is still being looked up.
     ///
     /// With auto-commit, the handled records count as committed.
     pub(super) fn rewound(&mut self, id: FetchId, has_auto_commit: bool) -> Option<FetchStart> {
@@ -222,7 +224,7 @@ impl PartitionOffsets {
     }
 
     /// The driver has moved the position without passing records: it has found the start, applied auto.offset.reset, or seen a truncation.
-    /// If that leads back, later records get a new id from `ids`.
+    /// If the position moves backwards, later records get a new id from `ids`.
     pub(super) fn reset(&mut self, position: FetchPosition, ids: &mut FetchId) {
         let before = offset_of(self.position.replace(position));
         if before == Some(position.offset) {
@@ -232,7 +234,7 @@ impl PartitionOffsets {
             let lowest = self.origin.truncation.map_or(position.offset, |(_, end)| end.min(position.offset));
             self.origin.truncation = Some((ids.advance(), lowest));
         }
-        // A seek whose target had to be looked up may also lead back.
+        // A seek whose target had to be looked up may also move the position backwards.
         let may_be_back = before.map_or(self.is_skipping, |before| before > position.offset);
         if may_be_back {
             self.take_back_from(position);
@@ -288,7 +290,8 @@ impl PartitionOffsets {
         let Some(last) = self.sent.filter(|_| !self.has_sought_since(id)) else { return };
         self.sent.take_if(|last| last.offset == position.offset);
         let confirmed = earlier(position, last);
-        // A commit of the records before a seek must not undo that seek. Only one that has taken records back moves a rewind back.
+        // Committing records from before a seek must not undo that seek. The rewind target moves backwards only if the commit explicitly
+        // lowered the handled offset.
         let is_taken_back = !self.is_skipping && offset_of(self.handled) < offset_of(self.restart);
         self.restart = later(Some(confirmed), self.restart.filter(|_| !is_taken_back));
         if !self.handling.is_librdkafka() {
@@ -385,7 +388,7 @@ impl PartitionOffsets {
 
 /// What to commit.
 impl PartitionOffsets {
-    /// Returns the position up to which the program has declared its records as handled, also by a commit without a result.
+    /// Returns the position up to which the program has declared its records as handled, including by a commit that is still in flight.
     pub(super) fn committable(&self) -> Option<FetchPosition> {
         match (self.sent, self.position) {
             (Some(sent), Some(position)) if !self.handling.is_librdkafka() => {
@@ -401,7 +404,7 @@ impl PartitionOffsets {
     }
 
     /// Returns the stored offset with its metadata, for librdkafka's commits. It must not undo a higher commit of the program, unless the
-    /// partition has gone back behind that commit since, or the assignment ends.
+    /// partition has since moved back to before that commit, or the assignment ends.
     pub(super) fn stored_offset(&self, occasion: CommitTrigger) -> Option<(FetchPosition, &str)> {
         let stored = self.handled?;
         let has_gone_back = self.restart.is_some() && offset_of(self.restart) < self.committed;
@@ -500,7 +503,8 @@ impl PartitionOffsets {
         self.origin.topic_id == topic_id || self.origin.topic_id.is_zero() || topic_id.is_zero()
     }
 
-    /// Returns the topic of an offset. Without a record, it is that of the last delivery, unless the offset is the position.
+    /// Returns the id of the topic that an offset belongs to. A plain offset without a record belongs to the topic of the last delivery,
+    /// unless it equals the current position.
     pub(super) fn topic_id_of(&self, offset: i64, origin: RecordOrigin) -> Uuid {
         match self.origin.delivered_topic_id {
             _ if !origin.topic_id.is_zero() => origin.topic_id,

@@ -72,11 +72,11 @@ struct Model {
     in_work: u8,
     /// The records before the offsets that the program has named in commits.
     named: u8,
-    /// The records for which the program must still say something before commits have to reach the position.
+    /// The records that the program must still declare as handled before commits are required to reach the position.
     owed: u8,
     /// Whether the program has chosen a start or committed a lower offset, and has declared nothing as handled since.
     is_held_back: bool,
-    /// The target of the last seek, until a reset or a named commit leads to before it.
+    /// The target of the last seek, until a reset or a named commit moves to an earlier offset.
     seek_target: Option<i64>,
     /// The start of the last poll, until the next event.
     last_poll: Option<i64>,
@@ -250,7 +250,7 @@ impl World {
         let handling = self.offsets.handling;
         self.offsets.rewound(self.last_id.advance(), handling == Handling::Processor);
         let model = &mut self.model;
-        // Otherwise any position is right from which no unhandled record is missed.
+        // Outside transactions, any position is correct as long as it skips no unhandled record.
         model.position = if handling == Handling::Transaction {
             model.abort_to
         } else {

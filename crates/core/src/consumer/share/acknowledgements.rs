@@ -12,7 +12,8 @@ use crate::error::{Advice, Error, ErrorKind};
 use crate::network::RequestFailure;
 use crate::time::Instant;
 
-/// The most ranges of unconfirmed offsets per partition. An application that never commits never takes them.
+/// The maximum number of ranges of unconfirmed offsets per partition. Only a commit collects them, so without a limit they would pile up in
+/// an application that never commits.
 const UNCONFIRMED_RANGES_MAX: usize = 1_000;
 
 /// The results of the acknowledgements since the last commit.
@@ -92,7 +93,8 @@ impl Acknowledgement {
         self.last.abs_diff(self.first) as f64 + 1.0
     }
 
-    /// Why it must not be sent. One ended lock would make all acknowledgements of its partition in the request fail.
+    /// Returns why this acknowledgement must not be sent, if its lock was lost or has expired. Sending it would make the broker reject all
+    /// acknowledgements for its partition in the request.
     pub(super) fn lock_error(&self, now: Instant) -> Option<Error> {
         let expiry = || (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE));
         self.source.loss.get().cloned().or_else(expiry)
@@ -106,7 +108,7 @@ impl Acknowledgement {
     }
 }
 
-/// All acknowledgements without a result. The brokers' limit of locks limits their number.
+/// All acknowledgements without a result. Their number is bounded, because brokers limit the number of acquired records.
 #[derive(Debug, Default)]
 pub(super) struct Acknowledgements {
     pending: BTreeMap<u64, Acknowledgement>,

@@ -29,7 +29,7 @@ pub(super) struct AcquiredBatches {
 #[derive(Debug, Default)]
 pub(super) struct DecodedBatches {
     pub(super) records: Vec<AcquiredRecord>,
-    /// For the locked offsets that the application does not get.
+    /// The acknowledgements for locked offsets that are not delivered to the application.
     pub(super) acknowledgements: Vec<Acknowledgement>,
     pub(super) errors: Vec<Error>,
     /// The bytes of the records after decompression.
@@ -83,7 +83,7 @@ impl AcquiredBatches {
                 _ => (AcknowledgeType::Release, self.decode_batch(&batch, &mut decoded)),
             };
             if let Err(error) = result {
-                // The last offset in a damaged header may be wrong. It must not reject the records of later batches.
+                // The last offset in a damaged header may be wrong. We must not let it make us reject the records of later batches.
                 let end = match batches.clone().next() {
                     Some(Ok(next @ AnyRecordBatch::Current(_))) => next.base_offset(),
                     _ => batch.next_offset(),

@@ -77,7 +77,7 @@ pub(super) struct RecordLock {
     pub(super) is_unreadable: bool,
     /// Whether a renewal is queued or in flight.
     pub(super) is_renewing: bool,
-    /// The lock renews itself until it lasts to this time.
+    /// The lock is renewed automatically until its deadline reaches this time.
     pub(super) keep_until: Instant,
     /// The key of the timer for the next renewal.
     pub(super) timer: Option<(Instant, u64)>,
@@ -118,7 +118,7 @@ impl AcquiredRecord {
         &self.source.partition
     }
 
-    /// When the lock ends at the earliest, unless it is lost.
+    /// The earliest time at which the lock can expire. It can be lost sooner, together with its session or leader.
     pub fn deadline(&self) -> Instant {
         self.lock.lock().period.deadline()
     }

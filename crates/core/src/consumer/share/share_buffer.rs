@@ -23,7 +23,7 @@ pub(super) type ShareTurn<'a> = Turn<'a, ShareState>;
 #[derive(Debug)]
 pub struct ShareState {
     pub(super) config: Arc<ShareConfig>,
-    /// It stays the same until the client ends.
+    /// The member id, which stays the same for the lifetime of the client.
     pub(super) member_id: String,
     pub(super) buffer: Arc<Mutex<ShareBuffer>>,
     pub(super) assignment: BTreeSet<PartitionKey>,
@@ -146,7 +146,7 @@ impl ShareBuffer {
             .collect()
     }
 
-    /// Queues the acknowledgements of the last poll. Records without one get `default`, or stay.
+    /// Queues the acknowledgements of the last poll. Unacknowledged records get `default`, or remain unacknowledged if that is `None`.
     pub(super) fn flush(&mut self, default: Option<AcknowledgeType>) {
         let mut renewals = Vec::new();
         self.polled.retain(|record| {
@@ -189,7 +189,7 @@ impl PollPace {
     pub(super) fn begin_poll(&mut self, now: Instant) {
         self.polled_at = now;
         if let Some(latest) = (now - self.progressed_at).checked_div(std::mem::take(&mut self.in_hand)) {
-            // A slower application counts at once, a faster one only gradually.
+            // The estimate rises immediately when the application slows down, but falls only gradually when it speeds up.
             let average = self.time_per_record.map_or(latest, |before| (before * 3 + latest) / 4);
             (self.time_per_record, self.progressed_at) = (Some(average.max(latest)), now);
         }

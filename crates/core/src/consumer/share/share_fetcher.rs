@@ -196,7 +196,8 @@ impl ShareFetcher {
         } else {
             turn.state.publish(|buffer| buffer.report(errors::partition_refused(&partition, code)));
         }
-        // In the session, the error would end each wait for the other partitions at once.
+        // Remove the partition from the session. Otherwise its error would make every fetch return immediately, instead of waiting for the
+        // other partitions.
         session.set_wanted(key, false);
         self.back_off(key, turn);
         None
@@ -394,7 +395,8 @@ impl RequestManager<ShareState> for ShareFetcher {
         }
     }
 
-    /// Waits for a silent broker only if it has acknowledgements. The end of the connection releases its records too.
+    /// Closes the sessions. This waits for a silent broker only if there are acknowledgements for it, because closing the connection also
+    /// releases its records.
     fn close(&mut self, turn: &mut ShareTurn<'_>) -> bool {
         std::mem::replace(&mut self.is_closing, true)
             && self.sessions.values().all(|session| {
@@ -409,7 +411,7 @@ impl RequestManager<ShareState> for ShareFetcher {
 /// The shortest wait of a fetch that delays other work.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 
-/// What the application needs in this turn. Each fetch locks records, and each ended lock counts as a failed delivery.
+/// What the application needs in this turn. Each fetch locks records, and each expired lock counts as a failed delivery.
 #[derive(Debug)]
 struct FetchDemand<'a> {
     config: &'a ShareConfig,
@@ -476,7 +478,7 @@ impl<'a> FetchDemand<'a> {
         if !pace.is_waiting && !may_fetch_ahead {
             return None;
         }
-        // The deadlines of the records count from the request, so the wait must be a small part of the lock.
+        // We measure each lock's deadline from the time of the request, so the wait must be a small fraction of the lock duration.
         let wait = consumer.fetch_max_wait.min(self.lock_timeout / 10);
         // A wait that delays acknowledgements or other brokers begins short, and grows while there are no records.
         let growing = (now - pace.progressed_at).max(WAIT_MIN);

@@ -103,7 +103,8 @@ impl ShareHandle {
             return Err(errors::not_subscribed());
         }
         buffer.flush(self.default_acknowledgement());
-        // Otherwise all polls would fail after the application has dropped such a record.
+        // Forget the records whose lock is lost. In explicit mode, every later poll would otherwise fail if the application had dropped one
+        // of them without acknowledging it.
         for record in buffer.polled.extract_if(.., |record| record.is_lost(now)) {
             record.lock.lock().stage = RecordStage::Lost;
         }
@@ -133,7 +134,7 @@ impl ShareHandle {
                 if let Some(error) = buffer.errors.pop_front() {
                     break Poll::Ready(Some(Err(error)));
                 }
-                // Unread records come first, or a record that each poll renews could keep them waiting.
+                // Return unread records before renewed ones. Otherwise a record that is renewed in every poll could starve them.
                 let unread = buffer.take_unread(max_records, now);
                 if !unread.is_empty() {
                     records = MutexGuard::unlocked(&mut buffer, || self.decode(unread, now));
@@ -229,7 +230,8 @@ impl ShareHandle {
         record.lock.lock().is_unreadable = true;
     }
 
-    /// Renews the lock of a record in the background, until it is acknowledged or lasts to `until`.
+    /// Keeps renewing a record's lock in the background. Renewal stops when the record is acknowledged, or when the lock's deadline reaches
+    /// `until`.
     pub fn keep_locked(&self, record: &LockedRecord, until: Instant) {
         self.change(|buffer| {
             let mut lock = record.lock.lock();
@@ -238,7 +240,8 @@ impl ShareHandle {
         });
     }
 
-    /// Sends the acknowledgements of the last poll. Fails for its records if a close has released them.
+    /// Sends the acknowledgements of the last poll. If a concurrent close has already released those records, the commit's result reports
+    /// them as failed.
     pub fn begin_commit(&self) {
         self.change(|buffer| {
             for record in std::mem::take(&mut buffer.released_by_close) {
@@ -262,7 +265,7 @@ impl ShareHandle {
         Poll::Ready(buffer.acknowledgements.take_results())
     }
 
-    /// Sends the acknowledgements, releases all other records, closes the sessions and leaves the group, until `deadline`.
+    /// Sends the acknowledgements, releases all other records, closes the sessions and leaves the group. Gives up at `deadline`.
     pub fn close(&self, deadline: Instant) {
         publish(&self.buffer, |buffer| {
             buffer.flush(None);

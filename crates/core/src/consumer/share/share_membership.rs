@@ -70,7 +70,7 @@ impl ShareMembership {
     }
 
     fn join(&mut self, turn: &mut ShareTurn<'_>) {
-        // A retry of it would end the new membership, which has the same id.
+        // Cancel the pending request to leave. If it were retried, it would end the new membership, which uses the same member id.
         if let Some(leaving) = self.leaving.take() {
             turn.client.cancel(leaving);
         }
@@ -112,7 +112,7 @@ impl ShareMembership {
             }
         }
         let config = &turn.state.config.consumer;
-        // With the topics, each response has the whole assignment. So a lost response does no harm.
+        // Always include the topics, so that every response carries the whole assignment and a lost response does no harm.
         let request = ShareGroupHeartbeatRequest {
             rack_id: Some(config.rack.clone()).filter(|rack| !rack.is_empty()),
             subscribed_topic_names: Some(self.topics.iter().map(ToString::to_string).collect()),

@@ -150,7 +150,7 @@ impl ShareSession {
         self.changes.extend(unconfirmed.into_iter().flatten());
     }
 
-    /// Takes the acknowledgements for one request: either only renewals or none, and no offset twice.
+    /// Takes the acknowledgements for one request. Renewals are never mixed with other types, and no offset appears twice.
     pub(super) fn take_acknowledgements(&mut self, now: Instant) -> Vec<Acknowledgement> {
         if now < self.acknowledge_retry.next_at {
             return Vec::new();

@@ -25,7 +25,8 @@ const HANDSHAKE_ELEMENTS_MAX: usize = 1 << 16;
 /// metadata of 400,000 partitions with three replicas.
 const BYTES_PER_ELEMENT: usize = 32;
 
-/// A low milena.response.max.bytes must not refuse fetches, which may be larger.
+/// The minimum limit for array elements. Fetch responses may exceed milena.response.max.bytes, so a low value of that setting must not
+/// reject them.
 const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
 
 impl NetworkClient {
@@ -401,12 +402,13 @@ impl NetworkClient {
         }
     }
 
-    /// A former bootstrap address does not count: a certificate may have its name, but not the names in the metadata.
+    /// Whether any connection has completed its handshake. A retiring bootstrap connection does not count, because a certificate may be
+    /// valid for the bootstrap name but not for the advertised names.
     fn is_logged_in(&self) -> bool {
         self.nodes.iter().any(|(_, state)| !state.broker.is_retiring && state.state == ConnectionState::Ready)
     }
 
-    /// Returns the error for all callers, if after `change` all nodes have failed, at least one of them in the authentication.
+    /// Returns the error for all callers if, after `change`, every node has failed and at least one failure was an authentication error.
     pub(crate) fn authentication_failure_of_all_nodes(
         &self,
         change: &NodeStateChange,

@@ -87,7 +87,8 @@ pub enum DisconnectCause {
         /// Whether the listener has another security.protocol than the client.
         is_wrong_protocol: bool,
     },
-    /// The broker has closed it instead of answering a new client without SASL. The next connection asks whether a login is required.
+    /// The broker has closed the connection at the first request of a client without SASL. The next connection asks whether a login is
+    /// required.
     FirstRequestDropped,
     /// The address belongs to another broker or another cluster than the metadata says (KIP-1242).
     Misrouted,
@@ -134,13 +135,14 @@ pub struct NetworkClient {
     last_connection: u64,
     last_correlation: i32,
     last_token: u64,
-    /// Limited by the events of a turn and the requests in flight. The driver empties it in each turn.
+    /// The commands for the driver, which takes all of them in each turn. Their number is bounded by the turn's events and the requests in
+    /// flight.
     commands: VecDeque<Command>,
     /// Requests that could not be sent. They complete before all others.
     aborted: VecDeque<ClientResponse>,
-    /// At most one for each request in flight.
+    /// The completed requests. There is at most one entry for each request that was in flight.
     completed: VecDeque<ClientResponse>,
-    /// Limited by the events of a turn.
+    /// The state changes that were not polled yet. Their number is bounded by the events of one turn.
     changes: VecDeque<NodeStateChange>,
     metrics: ConnectionMetrics,
 }
@@ -257,7 +259,8 @@ impl NetworkClient {
         Some(BrokerIdentity { cluster_id, node: (node >= 0).then_some(node) })
     }
 
-    /// Makes a coordinator usable that `cluster` does not list. The metadata may come from a broker that lags behind (metadata_66).
+    /// Adds a coordinator that is missing from `cluster`, so that the client can connect to it. The metadata may have come from a lagging
+    /// broker (metadata_66).
     pub(crate) fn add_coordinator(&mut self, node: Node, cluster: &Cluster) {
         if !cluster.is_bootstrap() && self.nodes.get(node.id.into()).is_none() {
             let identity = self.identity_of(node.id, cluster);
@@ -602,8 +605,8 @@ impl NetworkClient {
         self.disconnect(node.into(), DisconnectCause::Dropped, reason, now);
     }
 
-    /// Closes the connection to an unresponsive node whose responses are no longer needed. The node stays unresponsive. A new connection then
-    /// checks whether it responds again. The old one could not, if the node's host has forgotten it.
+    /// Closes the connection to an unresponsive node whose responses are no longer needed. The node stays unresponsive. A new connection
+    /// then checks whether it responds again. The old connection cannot show that, because the host may have restarted and forgotten it.
     ///
     /// Returns when to call again, if it is too early (unhealthy_70).
     pub(crate) fn abandon(&mut self, node: NodeId, now: Instant) -> Instant {
@@ -618,7 +621,7 @@ impl NetworkClient {
         Instant::FAR_FUTURE
     }
 
-    /// Closes a connection on which a response arrives much more slowly than the link has been. The next fetch is then small.
+    /// Closes a connection on which a response arrives much more slowly than earlier ones did. The next fetch is then small.
     ///
     /// Returns when to call again, if no event comes before (consumer_77).
     pub(crate) fn abandon_slow_response(&mut self, node: impl Into<NodeLane>, now: Instant) -> Instant {

@@ -26,7 +26,8 @@ const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
 /// How long requests for any broker avoid a deprioritized one.
 const DEPRIORITIZED_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Above this number of deprioritized brokers, the client connects to no further one: their responses are then probably right.
+/// Once more brokers than this are deprioritized, the client stops connecting to further ones, because so many agreeing responses are
+/// probably right.
 const DEPRIORITIZED_MAX: usize = 3;
 
 /// A connection whose oldest request has waited this long is used last. A leader with a dead follower holds up all its responses.
@@ -112,12 +113,13 @@ impl NetworkClient {
         }
     }
 
-    /// Notes that a broker has denied to be the leader or the coordinator. If that goes on, the client connects again (metadata_69).
+    /// Notes that a broker has answered that it is not the leader or the coordinator. If that goes on, the client connects again
+    /// (metadata_69).
     pub(crate) fn note_wrong_broker(&mut self, node: NodeId, now: Instant) {
         if !self.nodes.get_mut(node.into()).is_some_and(|state| state.misrouting.note(now)) {
             return;
         }
-        // The end of a share session would release its records.
+        // Keep the connection of a share session, because closing it would release the session's records.
         let lanes: Vec<_> =
             self.nodes.lanes(node).map(|(node, _)| node).filter(|node| node.lane != Lane::Share).collect();
         for lane in lanes {
@@ -129,7 +131,7 @@ impl NetworkClient {
 
     /// Whether a node is connected, even if it accepts no requests at the moment.
     ///
-    /// A connection of another lane counts only while it is in use. No refresh would notice that its host has died meanwhile.
+    /// A connection of another lane counts only while it is in use. While it is idle, nothing would reveal that its host has died.
     pub fn any_connected(&self, now: Instant) -> bool {
         let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
         connected.any(|(node, state)| {

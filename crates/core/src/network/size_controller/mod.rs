@@ -12,7 +12,7 @@
 //! - The **window** lets sizes grow. It is at most twice the size of a request or fetch that has been answered, and at most what the link
 //!   carries in a 30th of request.timeout.ms. It falls to zero after a timeout, and when a quota makes the client wait.
 //! - The **ceiling** makes them shrink. When a connection fails, it is set below the largest size that was in flight, and then limits all
-//!   sizes, including those from the settings. See [`Ceiling`] for the way back.
+//!   sizes, including those from the settings. See [`Ceiling`] for how the sizes recover.
 //!
 //! The sizes apply only to batches that no broker can have written. A batch in doubt keeps its size, because a broker recognises a
 //! duplicate only by its exact range of sequence numbers. If the request that carried it was too large, its batches are resent unchanged in
@@ -22,27 +22,29 @@ use std::time::Duration;
 
 use crate::config::DEFAULT_BATCH_SIZE;
 
-/// A request should need at most this part of request.timeout.ms on the link.
+/// The target transfer time of a request is request.timeout.ms divided by this number.
 const TIMEOUT_PARTS: u32 = 30;
 /// The response time of a smaller request says nothing about the speed of the link.
 const MEASURED_BYTES_MIN: usize = 8 << 10;
 
 /// The number of responses for which a new ceiling holds. Each failed probe multiplies it by the same number.
 const HOLD_RESPONSES: u32 = 8;
-/// Behind a gateway with a size limit, the client loses one connection for this many responses in the long run.
+/// The maximum number of responses for which a ceiling holds. Behind a gateway with a size limit, the client eventually loses one
+/// connection per this many responses.
 const HOLD_RESPONSES_MAX: u32 = 4_096;
 /// A failure within this many responses after the end of a ceiling counts as a failed probe.
 const PROBE_RESPONSES: u32 = 64;
 
 /// Kafka's default of max.partition.fetch.bytes.
 pub(crate) const PARTITION_FETCH_BYTES: usize = 1 << 20;
-/// The limit for a fetch until the link has shown to be slow. At 25 kB/s it needs a third of request.timeout.ms.
+/// The initial size limit of a fetch, before the speed of the link is known. Even at 25 kB/s, such a fetch takes only a third of
+/// request.timeout.ms.
 const FIRST_FETCH_BYTES: usize = 256 << 10;
 /// A fetch may always be on the link for this many round trips. Otherwise the link would be idle for much of the time.
 const FETCH_ROUND_TRIPS: u32 = 16;
 /// A fetch that needs this many times its allowed time shows that the link has turned slow.
 const OVERDUE_FACTOR: u32 = 12;
-/// With a shorter round trip, a larger fetch for each partition would only cost memory.
+/// The round-trip time from which a link counts as distant. Below it, larger fetches per partition would only cost memory.
 const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(3);
 /// A fetch that has needed this many round trips has used its link well enough.
 const WELL_USED_ROUND_TRIPS: u32 = 8;
@@ -50,7 +52,8 @@ const PARTITION_FETCH_GROWTH: usize = 4;
 /// A broker cuts the last batch of a response, and the next fetch gets that batch again. With room for this many batches, that wastes
 /// at most 6 % of the link.
 const FETCH_BATCHES_MIN: usize = 16;
-/// A fetch may exceed the window by this factor to have that room. With still larger batches, each fetch asks for one.
+/// A fetch may exceed the window by this factor to make room for `FETCH_BATCHES_MIN` batches. If the batches are too large even for that,
+/// each fetch asks for a single batch.
 const WINDOW_EXCESS_MAX: usize = 8;
 
 /// What the settings of a producer allow.
@@ -157,7 +160,7 @@ pub(crate) struct SizeController {
     /// Whether the speed of the link has set the window, so that it will not double.
     is_slow: bool,
     ceiling: Option<Ceiling>,
-    /// Each failure halves this, because the limit of a proxy may have fallen.
+    /// The largest size that has had a response. Each failure halves it, because a proxy's limit may have been lowered.
     largest_answered: usize,
     /// The shortest response time.
     round_trip: Option<Duration>,
@@ -187,7 +190,8 @@ impl SizeController {
 
     /// Returns the limits for the next produce request and its batches (accumulator_60, accumulator_61, accumulator_72).
     pub(crate) fn produce_sizes(&self, bounds: ProduceBounds) -> ProduceSizes {
-        // Every link and gateway in use carries the batches of Kafka's producer, so less would not help.
+        // Never go below the default batch.size. Java's producer sends such batches, so we can assume that every link and gateway carries
+        // them.
         let ceiling = self.ceiling_bytes().max(DEFAULT_BATCH_SIZE);
         let batch_for = |window: usize| {
             let grown = if bounds.can_grow { window } else { 0 };
@@ -200,8 +204,8 @@ impl SizeController {
         }
     }
 
-    /// Returns whether the producer's own growth may have ended the last connection, and with it all batches in flight. Kafka's producer
-    /// would not have lost them, so that attempt does not count for `retries`.
+    /// Returns whether a grown request may have caused the loss of the last connection and its in-flight batches. Java's producer does not
+    /// send such large requests and would not have lost them, so that attempt does not count against `retries`.
     pub(crate) fn may_have_outgrown_peer(&self, bounds: ProduceBounds) -> bool {
         let Some(ceiling) = self.ceiling else { return false };
         let was_just_closed = ceiling.failure == Failure::Closed && ceiling.responses == 0;
@@ -267,7 +271,8 @@ impl SizeController {
             if bytes < MEASURED_BYTES_MIN { Duration::ZERO } else { took.min(self.target_time) };
     }
 
-    /// Handles a fetch response of `bytes`. `took` counts from its first bytes, so a broker that reads slowly is no narrow link.
+    /// Handles a fetch response of `bytes`. `took` counts from its first bytes, so a broker that reads slowly is not mistaken for a slow
+    /// link.
     pub(super) fn on_fetch_response(&mut self, bytes: usize, took: Duration) {
         let target_time = self.fetch_target_time();
         // A fetch may be larger than the window, so a slow one sets the window even if that raises it.
@@ -307,7 +312,7 @@ impl SizeController {
             // The link may have turned slow, so earlier responses prove nothing.
             (self.window, self.is_slow, self.largest_answered) = (0, true, 0);
         }
-        // Go back to a size that has worked, but by at least an eighth and at most a half.
+        // Go back to a size that has worked, but reduce the failed size by at least an eighth and at most a half.
         let lowered = self.largest_answered.clamp(bytes / 2, bytes - bytes.div_ceil(8));
         let (lowered, hold) = match self.ceiling {
             None => (lowered, HOLD_RESPONSES),

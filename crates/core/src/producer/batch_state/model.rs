@@ -393,7 +393,7 @@ struct World {
     /// after an unanswered attempt. If a denial may be false, so may all unanswered ones.
     may_fail: Records,
     expired: Records,
-    /// Whether a late request has written a batch that had expired. This can double a later batch, with any Kafka client. Suppose that A
+    /// Whether a late request has written a batch that had expired. This can duplicate a later batch, with any Kafka client. Suppose that A
     /// and B are delayed, and A expires. The leader denies the retry of B, so B gets a new epoch. If both delayed requests arrive before
     /// that epoch does, B is written twice. To rule this out, the producer would have to fail B instead.
     has_written_expired_batch: bool,

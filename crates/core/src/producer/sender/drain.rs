@@ -90,8 +90,8 @@ impl Sender {
     /// Whether the next request waits for the batches that are still being compressed (accumulator_73).
     ///
     /// The jobs end one after the other. If each result were sent at once, a request would carry a single batch, and five batches in flight
-    /// do not fill a distant link. With acks=all, the leader would also wait for its followers once for each batch. So only an idle broker
-    /// gets the first batch at once.
+    /// do not saturate a high-latency link. With acks=all, the leader would also wait for its followers once for each batch. So only an
+    /// idle broker gets the first batch at once.
     fn awaits_compression(&self, node: NodeId, network: &NetworkClient) -> bool {
         let Some(queue) = self.routes.nodes.get(&node) else { return false };
         queue.compression_jobs > 0 && (queue.awaits_first_request || network.in_flight(node) > 0)
@@ -126,7 +126,8 @@ impl Sender {
         let (limits, controller) = (self.settings.limits, turn.client.network.sizes(node));
         let batch_limit = limits.sent_batch(controller);
         let body_limit = controller.produce_sizes(limits.bounds).request;
-        // A larger batch than batch.size must not make the request larger than both the controller's window and the request of Kafka's producer.
+        // Limit the request if it contains batches that have grown beyond batch.size. It may be as large as the `SizeController` allows for
+        // one batch, or as large as the request that Java's producer would send, whichever is more.
         let grown_limit = match batch_limit.bytes < body_limit {
             true => batch_limit
                 .bytes

@@ -67,7 +67,7 @@ struct Settings {
 }
 
 impl Settings {
-    /// How exactly the age of a queued record is known. It fails up to twice this time after its delivery.timeout.ms.
+    /// How exactly the age of a queued record is known. A record can outlive its delivery.timeout.ms by up to twice this time.
     fn expiry_precision(&self) -> Duration {
         (self.delivery_timeout / 100).max(Duration::from_millis(10)).min(self.delivery_timeout)
     }
@@ -311,7 +311,8 @@ impl RequestManager<ProducerState> for Sender {
         if let Some(failure) = turn.client.network.authentication_failure_of_all_nodes(change) {
             self.fail_unauthenticated(&failure, turn);
         }
-        // The requests of this connection fail next. Kafka's producer would still wait for them, so they do not use up `retries`.
+        // We closed this connection early, and its requests are about to fail. Java's producer would still be waiting for them, so they do
+        // not use up `retries`.
         if let StateChange::Disconnected { cause: DisconnectCause::Abandoned, .. } = change.change
             && change.node.lane == Lane::Main
         {
@@ -403,7 +404,8 @@ impl Sender {
             next = next.min(expire_in_flight(partition, &client.network, timeout, now));
             partition.resolve(self.settings.policy, turn.state);
             partition.queue.mark_age(self.settings.expiry_precision(), now);
-            // A record that goes into an open batch reads no clock, so its caller cannot renew the topic (metadata_10).
+            // Keep the topic from expiring. Appending to an open batch does not read the clock, so the caller cannot mark the topic as used
+            // (metadata_10).
             if partition.has_pending_records()
                 && let Some(topic) = client.metadata.cluster().topic(&partition.queue.topic)
             {
@@ -542,7 +544,7 @@ impl Sender {
             .accumulator
             .free_topics(|topic| cluster.topic(topic).is_none(), |id| self.can_forget(id, turn.state));
         for partition in freed.into_iter().filter_map(|id| self.partitions.remove(id)) {
-            // The partition's next sequence starts at 0. In the same epoch, its leader could take a new batch for a duplicate.
+            // The partition's next sequence starts at 0. In the same epoch, its leader could mistake a new batch for a duplicate.
             if let Some(identity) = partition.sequence.identity() {
                 turn.state.bump(identity);
             }

@@ -236,7 +236,8 @@ impl Sender {
                 format!("{code}: {}", response.error_message.as_deref().unwrap_or(code.message())).into()
             }
             AttemptResult::NoResponse { cause, .. } => {
-                // The client has closed the connection of a broker that has left. Kafka's producer would still wait on it.
+                // The client has closed the connection of a broker that has left. Java's producer would still be waiting on that
+                // connection, so this attempt does not count against `retries`.
                 if self.settings.policy.retries > 0 && turn.client.metadata.cluster().node(*node).is_none() {
                     batch.early_attempts.begin(turn.now + self.settings.request_timeout);
                 }
@@ -287,7 +288,7 @@ fn count_split(turn: &ProducerTurn<'_>) {
 
 /// Requests a metadata refresh after an error that requires one. A lost connection triggers its own.
 fn demand_refresh(code: ErrorCode, metadata: &mut Metadata) {
-    // A former leader that is cut off from the cluster has lost its followers, and returns these (metadata_63).
+    // A former leader that is cut off from the cluster has lost its followers, and returns these errors (metadata_63).
     let lacks_followers = matches!(
         code,
         ErrorCode::NOT_ENOUGH_REPLICAS
@@ -302,7 +303,8 @@ fn demand_refresh(code: ErrorCode, metadata: &mut Metadata) {
 /// Adds the size of a large batch to the reason why it got no response. A gateway that closes connections above some size gives no reason,
 /// and the batch is never split, so only the user can help.
 ///
-/// The size is probably the cause only if an earlier attempt has also left a doubt. A broker that dies loses a single one.
+/// The size is probably the cause only if an earlier attempt also had an unknown outcome. The death of a broker explains only one lost
+/// attempt.
 fn with_size_advice(cause: &Arc<str>, batch: &ProducerBatch) -> Arc<str> {
     let size = batch.size();
     if size <= DEFAULT_BATCH_SIZE || !batch.can_split() || batch.state() == BatchState::NotWritten {

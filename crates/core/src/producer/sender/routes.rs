@@ -133,7 +133,8 @@ impl Sender {
         }
     }
 
-    /// Fails the records for partitions that their topic lacks since it was created again, because waiting cannot help them (metadata_72).
+    /// Fails the records for partitions that no longer exist because their topic was recreated, because waiting cannot help them
+    /// (metadata_72).
     ///
     /// With the same id, a missing partition means outdated metadata, because a topic never loses partitions. A batch in flight fails only
     /// after its attempt has ended, because the former topic may still acknowledge it.
@@ -167,7 +168,7 @@ impl Sender {
             let Some(partition) = partitions.expected_mut(*id) else { continue };
             let topic = cluster.topic(&partition.queue.topic);
             let info = topic.and_then(|topic| topic.partition(partition.queue.partition));
-            // A partition that the topic lacks keeps the id of the topic that had it.
+            // If a recreated topic no longer has this partition, the partition keeps the old topic id.
             if let (Some(topic), Some(_)) = (topic, info) {
                 partition.set_topic_id(topic.id, settings.policy);
             }
@@ -190,8 +191,8 @@ impl Sender {
     ///
     /// * The batch keeps its producer id, epoch, sequence numbers and bytes. If the new leader has already replicated it, it reports a
     ///   duplicate. Otherwise it writes the batch.
-    /// * The producer ignores later responses of the former leader. If that has acknowledged the batch with acks=all, the new leader has it. If
-    ///   it does not yet know that it was replaced, it will truncate what it writes.
+    /// * The producer ignores later responses of the former leader. If the former leader has acknowledged the batch with acks=all, the new
+    /// leader has it. If it does not yet know that it was replaced, it will truncate what it writes.
     /// * The former leader may become leader again and only then read the request from its socket. By then it has the new leader's log,
     ///   recognises the sequence numbers, and does not write the batch twice.
     /// * The order is kept: leaders accept sequence numbers only in order, and the producer takes back all batches in flight at once. It then
@@ -234,8 +235,8 @@ impl Sender {
         }
     }
 
-    /// Checks whether an unresponsive broker responds again. It gets no new batches. If a response is still expected, that one decides.
-    /// Otherwise a new connection does, because the broker's host may have forgotten the old one.
+    /// Checks whether an unresponsive broker responds again. It gets no new batches. If a request is still in flight, its response serves as
+    /// the test. Otherwise we open a new connection, because the broker's host may have forgotten the old one.
     ///
     /// With acks=0 the connection stays: its socket may still have batches, which those on a new one would overtake (unhealthy_62).
     pub(super) fn probe(&mut self, node: NodeId, network: &mut NetworkClient, now: Instant) {

@@ -25,8 +25,8 @@ type ProducerTurn<'a> = Turn<'a, ProducerState>;
 /// An idle producer raises its epoch at this interval. Otherwise the coordinator forgets its transactional.id after a week.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
 
-/// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the coordinator takes a delayed copy
-/// for a newer producer, and fences this one. A copy that arrives within the pause does no harm (transactions_20).
+/// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the coordinator mistakes a delayed copy for
+/// a newer producer, and fences this one. A copy that arrives within the pause does no harm (transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 
 /// The failures since the last successful request.
@@ -92,7 +92,7 @@ impl TransactionManager {
         }
     }
 
-    /// Offsets can wait for a coordinator for a long time. Their topic may be created again meanwhile.
+    /// Fails the transaction if the topic of one of its offsets was recreated. Offsets can wait for a coordinator for a long time.
     fn check_offsets(&self, turn: &mut ProducerTurn<'_>) {
         let waiting = self.handle.lock().offsets.front().map(Arc::clone);
         if turn.state.transaction.handling != RecordHandling::Discard
@@ -113,7 +113,8 @@ impl TransactionManager {
         self.handle.update(|calls| calls.finish(Phase::FatalError(failure)));
     }
 
-    /// Tells the Sender what to do with the records, and cancels an addition that an abort need not wait for.
+    /// Tells the Sender what to do with the records, and cancels a request that adds partitions or offsets if the abort does not have to
+    /// wait for it.
     fn follow_phase(&mut self, phase: &Phase, turn: &mut ProducerTurn<'_>) {
         let handling = match phase {
             Phase::Preparing | Phase::Committing => RecordHandling::Flush,
@@ -121,7 +122,7 @@ impl TransactionManager {
             _ => RecordHandling::Send,
         };
         turn.poll_again |= std::mem::replace(&mut turn.state.transaction.handling, handling) != handling;
-        // Below TV2, an addition in flight could open the transaction again after its end.
+        // Below TV2, an in-flight request that adds partitions or offsets could reopen the transaction after it has ended.
         let is_obsolete = |(token, request): &mut (RequestToken, TxnRequest)| {
             handling == RecordHandling::Discard
                 && request.is_addition()
@@ -203,7 +204,8 @@ impl TransactionManager {
         }
         let offsets = Arc::clone(self.handle.lock().offsets.front()?);
         match state.settings.is_v2 {
-            // Kafka's coordinator refuses one of two concurrent additions, and that broker then waits 20 ms.
+            // Send the offsets after the records. If two brokers add partitions to the transaction concurrently, Kafka's coordinator
+            // rejects one of them, and that broker then waits for 20 ms.
             true if has_records && transaction.handling == RecordHandling::Flush => None,
             false if !transaction.groups.contains(&offsets.group_id) => {
                 Some(TxnRequest::AddOffsets(Arc::clone(&offsets.group_id)))
@@ -238,7 +240,7 @@ impl TransactionManager {
         match request {
             TxnRequest::InitProducerId { .. } => {
                 settings.is_v2 = self.features.has_v2();
-                // With TV2 they need no request. Below, the Sender lists them again.
+                // With TV2, new partitions need no request. Below TV2, the Sender lists them again if they still have to be added.
                 transaction.new_partitions.clear();
                 if is_first {
                     transaction.started_at = response.prepared.map(|_| turn.now);
@@ -290,7 +292,7 @@ impl TransactionManager {
 
     fn handle_error(&mut self, request: TxnRequest, response: TxnResponse, turn: &mut ProducerTurn<'_>) {
         let (ProducerState { transaction, settings, .. }, code) = (&*turn.state, response.code);
-        // No addition has succeeded, so the coordinator has nothing to abort.
+        // If no partition or group was added successfully, the coordinator may have nothing to abort.
         let may_be_empty =
             !settings.is_v2 && transaction.partitions.is_empty() && transaction.groups.is_empty();
         // Only an id without an open transaction expires. InitProducerId then gets a new producer id, or is fenced by a successor.

@@ -25,7 +25,7 @@ const QUICK_REPEATS: u32 = 16;
 #[derive(Debug)]
 pub(in crate::producer) struct MarkerWatch {
     accumulator: Arc<RecordAccumulator>,
-    /// The earliest time of the next request. Never while one is in flight.
+    /// The earliest time of the next request. It is in the far future while a request is in flight.
     ask_at: Instant,
     /// How often the request was repeated for the previous transaction.
     repeats: u32,

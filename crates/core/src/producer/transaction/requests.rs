@@ -235,7 +235,7 @@ impl TxnRequest {
         // commit to its log, so we ask again. If the outcome can no longer be found out, the error is fatal. Before EndTxn nothing can be
         // committed, so an unexpected error for an addition is abortable.
         match (self, code) {
-            // The consumer has read these topics, so one was probably deleted. A retry by name could reach its successor.
+            // The consumer has read these topics, so one was probably deleted. A retry by name could reach a new topic with the same name.
             (
                 Self::CommitOffsets(of_group),
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID,

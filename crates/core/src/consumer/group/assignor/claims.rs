@@ -10,7 +10,7 @@ use crate::cluster::TopicPartition;
 pub(super) struct Claims {
     /// In the order of the members.
     pub(super) owned: Vec<BTreeSet<TopicPartition>>,
-    /// Partitions that two members claim for the same generation. None of them keeps the partition.
+    /// Partitions that two members claim for the same generation. Neither member keeps the partition.
     pub(super) disputed: BTreeSet<TopicPartition>,
     pub(super) newest_generation: i32,
 }
@@ -78,7 +78,7 @@ impl<'a> RackMatch<'a> {
         self.racks[member].is_some_and(|rack| !self.has_replica(rack, partition))
     }
 
-    /// Sorts the partitions by the number of members in their racks. Partitions with few such members must be assigned first, while these
+    /// Sorts the partitions by the number of members in their racks. Partitions with few nearby members must be assigned first, while these
     /// members still have space.
     pub(super) fn sort_by_near_members(&self, partitions: &mut [TopicPartition]) {
         if !self.is_used() {

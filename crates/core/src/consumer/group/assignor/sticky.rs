@@ -1,4 +1,5 @@
-//! The sticky assignors for members with the same topics. The sizes differ by at most one, with the minimum number of movements.
+//! The sticky assignors for members with the same topics. The members' partition counts differ by at most one, and as few partitions as
+//! possible move.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,7 +9,7 @@ use super::{AssignableTopics, GroupMember, sticky_general};
 use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 
-/// A group that needs more rebalances than this to follow its racks is taken to need them for ever.
+/// If a rack-aware assignment has not become stable after this many rebalances, we assume that it never will.
 const REBALANCES_MAX: usize = 8;
 
 /// A balanced assignment.
@@ -72,8 +73,8 @@ pub(super) fn assign_cooperatively(
 
 /// Whether the rebalances that follow this assignment reach one that revokes nothing.
 ///
-/// A member that also offers an eager assignor, as during an upgrade, joins without partitions each time. The leader cannot see its
-/// assignors, so it assumes that of each member that has a generation but no partitions.
+/// A member that also offers an eager assignor, for example during an upgrade, gives up all its partitions before each join. The leader
+/// cannot see which assignors a member offers, so it treats every member that has a generation but no partitions as eager.
 fn becomes_stable(
     members: &[GroupMember],
     assigned: &[Vec<TopicPartition>],

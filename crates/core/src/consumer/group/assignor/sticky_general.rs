@@ -172,8 +172,8 @@ impl<'a> Balancer<'a> {
 
     /// Moves these partitions until no movement improves the balance.
     ///
-    /// This ends (consumer_90): a movement to a member with at least two partitions less lowers the sum of the squares of all sizes.
-    /// Only a substitute from [`PartitionMovements`] can come from a smaller member, and the number of such detours is limited.
+    /// The loop terminates (consumer_90), because each move to a member with at least two fewer partitions lowers the sum of the squares of
+    /// all sizes. Only a substitute from [`PartitionMovements`] can come from a smaller member, and the number of such detours is limited.
     /// Kafka's assignor has no limit, and can move two partitions back and forth for ever.
     fn balance(
         &mut self,
