@@ -16,7 +16,7 @@ const DUPLICATE_SEARCH: usize = 64;
 const CROWDED_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A cancelled wait leaves its waker here, and a waker keeps the memory of its task. So a long list is woken from time to time, and only
-/// the tasks that still wait come back (rdkafka_07).
+/// the tasks that still wait come back (rdkafka_33).
 #[derive(Default)]
 struct Waiters {
     wakers: Vec<Waker>,
@@ -155,7 +155,7 @@ mod tests {
 
     /// A new task waits each 10 ms, and no notification comes.
     #[test]
-    fn rdkafka_07_ended_waits_do_not_keep_their_tasks() {
+    fn rdkafka_33_ended_waits_do_not_keep_their_tasks() {
         let (mut waiters, started_at, mut removed) = (Waiters::default(), Instant::now(), 0);
         for step in 0..1_000 {
             let waker = Waker::from(ThreadWaker::new());
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn rdkafka_07_removed_waiters_are_woken() {
+    fn rdkafka_33_removed_waiters_are_woken() {
         let notifier = Notifier::default();
         let threads: Vec<_> = (0..=DUPLICATE_SEARCH).map(|_| ThreadWaker::new()).collect();
         notifier.waiters.lock().crowded_at = Instant::now().checked_sub(CROWDED_TIMEOUT);

@@ -174,7 +174,7 @@ test('ui_34_page_works_behind_a_proxy_that_strips_its_prefix', async (t) => {
   await expectStatus(403, await readOnly(), '/api/topics/quakes/records', { headers: { 'sec-fetch-site': 'cross-site' } });
 });
 
-test('ui_31_secrets_stay_out_of_the_log_and_the_page', async () => {
+test('ui_40_secrets_stay_out_of_the_log_and_the_page', async () => {
   await startBroker('secured', '--secured');
   const ui = await startUi(['-F', 'secured/admin.properties', '-X', 'client.id=not-shown', '--allow-writes', '--no-token'], { RUST_LOG: 'trace' });
   await api(ui, 'topics', { name: 'private' });

@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_05_strongest_synonym_counts_in_each_order() {
+    fn cluster_08_strongest_synonym_counts_in_each_order() {
         let mut settings = [
             ("log.retention.hours", "1"),
             ("log.retention.minutes", "2"),

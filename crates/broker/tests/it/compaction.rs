@@ -9,7 +9,7 @@ use milena_protocol::records::{BatchBuilder, Seal};
 use crate::support::{Client, SOON, now_ms};
 
 #[tokio::test]
-async fn log_32_compacted_topic_keeps_the_last_value_of_each_key() {
+async fn log_36_compacted_topic_keeps_the_last_value_of_each_key() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = BrokerConfig::new(dir.path());
     config.log_cleaner_backoff = Duration::from_millis(20);

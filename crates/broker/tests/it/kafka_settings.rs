@@ -119,7 +119,7 @@ async fn cluster_05_brokers_do_not_share_log_dirs() {
 }
 
 #[tokio::test]
-async fn cluster_06_directory_keeps_its_cluster_id() {
+async fn cluster_09_directory_keeps_its_cluster_id() {
     let dir = tempfile::tempdir().unwrap();
     let start = async |id: Option<&str>| {
         let mut config = BrokerConfig::new(dir.path());

@@ -279,7 +279,7 @@ fn cluster_03_topics_exist_when_the_address_is_printed() {
 }
 
 #[test]
-fn cluster_03_cluster_in_memory_writes_no_file() {
+fn cluster_07_cluster_in_memory_writes_no_file() {
     let sandbox = Sandbox::new();
     let mut cluster = sandbox.start(&words("broker --memory --brokers 2 --port 0 --topic a:3:1 --topic b"));
     let topics = topics_at(&sandbox, &cluster.first_line());

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn admin_01_duplicate_group_is_refused_before_sending() -> Result<()> {
+    async fn admin_43_duplicate_group_is_refused_before_sending() -> Result<()> {
         let error = Admin::new("localhost:1")?.delete_groups(["a", "b", "a"]).await.expect_err("a duplicate");
         assert_eq!(error.to_string(), "the call names `a` twice");
         Ok(())

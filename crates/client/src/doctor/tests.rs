@@ -261,7 +261,7 @@ fn doctor_04_run_that_ends_without_any_metadata_has_a_fault() {
 }
 
 #[test]
-fn doctor_05_many_partitions_share_one_short_finding() {
+fn doctor_07_many_partitions_share_one_short_finding() {
     let case = Case::with(|case| {
         let partition = PartitionEntry { leader: None, ..case.partition(1).clone() };
         for id in 1..=3 {

@@ -128,7 +128,7 @@ async fn security_30_closed_tls_handshake_is_retriable() {
 }
 
 #[tokio::test]
-async fn security_13_end_within_a_frame_has_its_own_error() {
+async fn security_63_end_within_a_frame_has_its_own_error() {
     for (sent, expected) in
         [(&[][..], "closed the connection)"), (&[0, 0, 0, 9, 1], "in the middle of a response)")]
     {
@@ -157,7 +157,7 @@ async fn security_14_silent_handshake_has_the_setup_timeout() {
 }
 
 #[tokio::test]
-async fn security_14_large_batches_pass_the_bounded_buffers() {
+async fn security_64_large_batches_pass_the_bounded_buffers() {
     let broker = TestBroker::start(&[("message.max.bytes", "11000000")]).await;
     let config = broker.at("SASL_SSL").tls(trust()).sasl(ada());
     // The memory is enough for one batch, so each must free it for the next.

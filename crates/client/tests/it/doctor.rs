@@ -72,7 +72,7 @@ async fn doctor_01_sound_clusters_have_no_finding_and_stay_unchanged() -> TestRe
 }
 
 #[tokio::test]
-async fn doctor_01_missing_topic_and_group_are_not_created() -> TestResult {
+async fn doctor_06_missing_topic_and_group_are_not_created() -> TestResult {
     let cluster = builder(1).start().await?;
     let report = patient(cluster.bootstrap()).topics(["typo"]).groups(["g"]).run().await?;
     assert_findings(&report, &[(Code::TopicMissing, "typo")]);

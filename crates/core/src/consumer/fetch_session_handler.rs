@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn consumer_23_partition_with_data_goes_to_the_end() {
+    fn consumer_89_partition_with_data_goes_to_the_end() {
         let mut session = established();
         session.insert(&partition(0), at(20));
         session.restart();

@@ -318,7 +318,7 @@ fn connections_20_error_explains_disconnects_in_the_handshake() {
 }
 
 #[test]
-fn connections_20_unanswered_handshake_times_out() {
+fn connections_22_unanswered_handshake_times_out() {
     let mut harness = Bare::harness(1, &config(1));
     harness.peer.broker(1).silent = true;
     harness.engine.wanted = vec![1];

@@ -371,7 +371,7 @@ fn metadata_09_leader_missing_in_the_broker_list_is_ignored() {
 }
 
 #[test]
-fn metadata_09_response_without_brokers_is_a_failed_refresh() {
+fn metadata_15_response_without_brokers_is_a_failed_refresh() {
     let mut pure = Pure::with_topic(2, "t", &[2]);
     pure.metadata.request_update(RefreshReason::Requested);
     let before = pure.metadata.version();
@@ -491,7 +491,7 @@ fn metadata_11_close_wakes_every_waiter() {
 }
 
 #[test]
-fn metadata_11_readers_see_one_consistent_snapshot() {
+fn metadata_16_readers_see_one_consistent_snapshot() {
     let mut pure = Pure::with_topic(1, "t", &[1; 32]);
     let handle = pure.metadata.handle();
     let done = AtomicBool::new(false);

@@ -1,4 +1,4 @@
-//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours/client.md, unhealthy_35 to unhealthy_40, connections_42).
+//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours/client.md, unhealthy_35 to unhealthy_41, connections_42).
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -584,7 +584,7 @@ fn unhealthy_39_unanswered_refresh_goes_to_the_next_broker() {
 
 /// A firewall has forgotten the connection, but the broker is healthy and its name still has the same address.
 #[test]
-fn unhealthy_40_silent_connection_costs_the_request_timeout() {
+fn unhealthy_41_silent_connection_costs_the_request_timeout() {
     for idempotence in [true, false] {
         let mut test = three(ProducerConfig { idempotence, ..config() });
         test.harness.peer.forget_connections_of(3);

@@ -115,7 +115,7 @@ fn consumer_05_added_partition_restarts_no_stopped_one() {
 }
 
 #[test]
-fn rdkafka_15_pause_outlives_an_assignment() {
+fn rdkafka_30_pause_outlives_an_assignment() {
     let cluster = TestCluster::new(1, 2);
     cluster.fill(2, 1, 1);
     let (consumer, first) = (cluster.consumer(1, &[]), list(1, Offset::Beginning));

@@ -107,7 +107,7 @@ async fn rdkafka_21_async_drop_does_not_wait_for_the_broker() {
 }
 
 #[test]
-fn rdkafka_21_close_ends_without_brokers() {
+fn rdkafka_31_close_ends_without_brokers() {
     let cluster = TestCluster::new(1, 1);
     cluster.fill(1, 1, 1);
     let consumer = member::<Recorder>(&cluster, "t", &[]);

@@ -127,7 +127,7 @@ impl ProducerContext for BusyContext {
 }
 
 #[test]
-fn rdkafka_09_poll_leaves_new_statistics_for_the_next_one() {
+fn rdkafka_34_poll_leaves_new_statistics_for_the_next_one() {
     let producer: BaseProducer<_> =
         config(&[("statistics.interval.ms", "1")]).create_with_context(BusyContext::default()).unwrap();
     let calls = || producer.context().calls.load(Ordering::Relaxed);
@@ -139,7 +139,7 @@ fn rdkafka_09_poll_leaves_new_statistics_for_the_next_one() {
 }
 
 #[test]
-fn rdkafka_09_poll_leaves_new_reports_for_the_next_one() {
+fn rdkafka_34_poll_leaves_new_reports_for_the_next_one() {
     let producer: Arc<BaseProducer<_>> =
         Arc::new(config(&[]).create_with_context(BusyContext::default()).unwrap());
     producer.context().producer.get_or_init(|| Arc::downgrade(&producer));

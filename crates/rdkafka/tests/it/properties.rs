@@ -27,7 +27,7 @@ fn rdkafka_01_names_and_defaults_are_those_of_librdkafka() {
 }
 
 #[test]
-fn rdkafka_01_extreme_values_are_accepted() {
+fn rdkafka_29_extreme_values_are_accepted() {
     let config = config(&[
         ("queue.buffering.max.kbytes", "2147483647"),
         ("queue.buffering.max.messages", "0"),

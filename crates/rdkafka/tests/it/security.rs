@@ -49,7 +49,7 @@ async fn rdkafka_22_failed_lookup_logs_its_reason() {
 }
 
 #[test]
-fn rdkafka_22_localhost_is_no_error() {
+fn rdkafka_32_localhost_is_no_error() {
     let cluster = TestCluster::new(1, 1);
     let producer = cluster.producer(&[(
         "bootstrap.servers",

@@ -56,7 +56,7 @@ async fn schemas_04_known_schema_needs_no_wait_and_no_request() -> TestResult {
 }
 
 #[tokio::test]
-async fn schemas_05_unknown_id_is_asked_for_again() -> TestResult {
+async fn schemas_16_unknown_id_is_asked_for_again() -> TestResult {
     let mut responses =
         [json(404, &json!({"error_code": 40403, "message": "Schema 9 not found"}))].into_iter();
     let server = ScriptedRegistry::start(move |_| responses.next().unwrap_or_else(int_schema));
@@ -294,7 +294,7 @@ async fn schemas_08_tls_checks_the_certificate() -> TestResult {
 }
 
 #[tokio::test]
-async fn schemas_08_next_url_replaces_one_that_is_down() -> TestResult {
+async fn schemas_17_next_url_replaces_one_that_is_down() -> TestResult {
     let [down, up] = [503, 200].map(|status| ScriptedRegistry::start(move |_| (status, "[]".to_owned())));
     let registry = SchemaRegistry::new(&format!("{}, {}", down.url, up.url))?;
     registry.subjects().await?;

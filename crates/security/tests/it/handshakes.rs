@@ -222,7 +222,7 @@ fn security_13_session_is_resumed_without_early_data() {
 }
 
 #[test]
-fn security_15_cipher_suites_have_their_iana_names() {
+fn security_65_cipher_suites_have_their_iana_names() {
     for (name, id) in
         [("TLS_CHACHA20_POLY1305_SHA256", 0x1303), ("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", 0xc02c)]
     {

@@ -56,7 +56,7 @@ fn security_19_unsafe_server_message_is_refused() {
 }
 
 #[test]
-fn security_20_delegation_token_has_its_extension() {
+fn security_66_delegation_token_has_its_extension() {
     let client = ScramClient::new(Hash::Sha256, "a=b,c", true, "own".to_owned());
     assert_eq!(client.first_message().expose(), b"n,,n=a=3Db=2Cc,r=own,tokenauth=true");
 }

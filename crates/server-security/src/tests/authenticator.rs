@@ -175,7 +175,7 @@ fn security_36_unknown_mechanism_gets_the_enabled_ones() {
 }
 
 #[test]
-fn security_37_failed_login_gets_no_second_attempt() {
+fn security_67_failed_login_gets_no_second_attempt() {
     for message in ["\0ada\0wrong", "\0ada\0other", "\0eve\0right", "\0ada\0", "bob\0ada\0right", "ada", ""] {
         let mut connection = TestConnection::new();
         assert_eq!(connection.choose("PLAIN").token(message).error_code, FAILED, "{message:?}");

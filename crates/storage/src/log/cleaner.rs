@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn log_32_pass_stops_when_its_key_map_is_full() {
+    fn log_36_pass_stops_when_its_key_map_is_full() {
         let fs: SharedFileSystem = Arc::new(MemoryFileSystem::default());
         fs.create_dir_all(Path::new("data")).unwrap();
         let mut config = LogConfig { segment_bytes: 300, ..LogConfig::default() };

@@ -76,7 +76,7 @@ fn append_sets_offsets_and_leader_epoch_with_a_valid_crc() {
 }
 
 #[test]
-fn log_32_invalid_batches_are_rejected_and_not_written() {
+fn log_37_invalid_batches_are_rejected_and_not_written() {
     let mut config = LogConfig::default();
     config.max_message_bytes = 500;
     let mut log = open(&disk(), options(config));
@@ -140,7 +140,7 @@ fn log_32_invalid_batches_are_rejected_and_not_written() {
 }
 
 #[test]
-fn log_32_timestamps_out_of_range_are_rejected() {
+fn log_37_timestamps_out_of_range_are_rejected() {
     let mut config = LogConfig::default();
     config.message_timestamp_before_max_ms = 1000;
     config.message_timestamp_after_max_ms = 2000;
@@ -158,7 +158,7 @@ fn log_32_timestamps_out_of_range_are_rejected() {
 }
 
 #[test]
-fn log_32_log_append_time_is_set_on_all_records() {
+fn log_37_log_append_time_is_set_on_all_records() {
     let mut config = LogConfig::default();
     config.message_timestamp_type = TimestampType::LogAppendTime;
     let mut log = open(&disk(), options(config));

@@ -76,7 +76,7 @@ fn files(fs: &SharedFileSystem) -> Vec<String> {
 }
 
 #[test]
-fn log_32_compaction_keeps_the_last_record_of_each_key() {
+fn log_36_compaction_keeps_the_last_record_of_each_key() {
     for codec in Compression::ALL {
         let fs = disk();
         let mut log = open_compacted(&fs, compacted());
@@ -122,7 +122,7 @@ fn log_32_compaction_keeps_the_last_record_of_each_key() {
 }
 
 #[test]
-fn log_32_compaction_starts_only_when_it_is_due() {
+fn log_36_compaction_starts_only_when_it_is_due() {
     let mut log = open_compacted(&disk(), compacted());
     for n in 0..30 {
         put(&mut log, &[("k", Some(&format!("{n}"))), ("l", Some("v"))]);
@@ -160,7 +160,7 @@ fn log_32_compaction_starts_only_when_it_is_due() {
 }
 
 #[test]
-fn log_32_tombstones_stay_for_delete_retention_ms() {
+fn log_36_tombstones_stay_for_delete_retention_ms() {
     let mut log = open_compacted(&disk(), changed(compacted(), |config| config.delete_retention_ms = 1_000));
     let tombstone = put(&mut log, &[("gone", Some("value"))]) + 1;
     put(&mut log, &[("gone", None), ("stays", Some("value"))]);
@@ -186,7 +186,7 @@ fn log_32_tombstones_stay_for_delete_retention_ms() {
 }
 
 #[test]
-fn log_32_compaction_keeps_the_last_producer_sequences() {
+fn log_36_compaction_keeps_the_last_producer_sequences() {
     let fs = disk();
     let mut log = open_compacted(&fs, compacted());
     let seal = |base_sequence| Seal { producer_id: 7, producer_epoch: 1, base_sequence, ..Seal::default() };
@@ -218,7 +218,7 @@ fn log_32_compaction_keeps_the_last_producer_sequences() {
 }
 
 #[test]
-fn log_32_truncation_cancels_a_running_compaction() {
+fn log_36_truncation_cancels_a_running_compaction() {
     let fs = disk();
     let mut log = open_compacted(&fs, compacted());
     for n in 0..40 {
@@ -237,7 +237,7 @@ fn log_32_truncation_cancels_a_running_compaction() {
 }
 
 #[test]
-fn log_32_compaction_ends_if_the_high_watermark_is_within_a_batch() {
+fn log_36_compaction_ends_if_the_high_watermark_is_within_a_batch() {
     let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
     let (fs, options) = (MemoryFileSystem::shared(), LogManagerOptions::new(meta));
     let logs = LogManager::open(fs, Path::new("data"), options, |_| compacted(), NOW).unwrap();
@@ -255,7 +255,7 @@ fn log_32_compaction_ends_if_the_high_watermark_is_within_a_batch() {
 }
 
 #[test]
-fn log_32_compaction_progress_survives_a_restart() {
+fn log_36_compaction_progress_survives_a_restart() {
     let fs: SharedFileSystem = MemoryFileSystem::shared();
     let manager = |fs: &SharedFileSystem| {
         let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
@@ -305,7 +305,7 @@ fn found_without_crc(log: &Log) -> Vec<u8> {
 
 /// A killed process loses no data that it has written, but any later operation may be missing.
 #[test]
-fn log_32_kill_during_compaction_leaves_valid_indexes() {
+fn log_36_kill_during_compaction_leaves_valid_indexes() {
     let large = || changed(compacted(), |config| config.segment_bytes = 4_096);
     let mut kills = 0;
     for operations in 0.. {
@@ -435,7 +435,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn log_32_power_cuts_during_compaction_keep_the_last_records(
+    fn log_36_power_cuts_during_compaction_keep_the_last_records(
         rounds in prop::collection::vec(
             (actions(), 0u64..600, any::<bool>(), any::<u64>(), any::<bool>()),
             1..6,

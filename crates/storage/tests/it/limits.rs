@@ -23,7 +23,7 @@ fn error_of(log: &mut Log, batch: Bytes) -> Option<ErrorKind> {
 }
 
 #[test]
-fn log_32_batch_at_a_limit_is_accepted() {
+fn log_37_batch_at_a_limit_is_accepted() {
     let size = i32::try_from(three().len()).unwrap();
     for excess in [0, 1] {
         let errors = [

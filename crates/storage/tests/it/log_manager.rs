@@ -365,7 +365,7 @@ fn checkpoint_syncs_all_segments_but_the_active_one() {
 }
 
 #[test]
-fn log_31_failed_directory_recovers_without_a_restart() {
+fn log_35_failed_directory_recovers_without_a_restart() {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
     let fs: SharedFileSystem = Arc::new(disk.clone());
     let manager = manager(&fs, Path::new("data")).unwrap();

@@ -81,7 +81,7 @@ fn log_31_repaired_batch_survives_a_power_cut() {
 
 /// The CRC does not cover the base offset. With a higher one, the log would look more complete than those of the other replicas.
 #[test]
-fn elections_72_log_with_a_changed_base_offset_is_damaged() {
+fn elections_74_log_with_a_changed_base_offset_is_damaged() {
     for (number, from_offset) in [(0, 0), (1, 3), (2, 6)] {
         let fs = disk();
         let mut log = open(&fs, options(LogConfig::default()));
@@ -101,7 +101,7 @@ fn elections_72_log_with_a_changed_base_offset_is_damaged() {
 }
 
 #[test]
-fn elections_70_log_without_its_first_segment_is_damaged() {
+fn elections_73_log_without_its_first_segment_is_damaged() {
     for (config, deleted) in [(small_segments(200), 0), (small_segments(200), 2), (compacted(), 0)] {
         let fs = disk();
         let mut log = open(&fs, options(config.clone()));
@@ -126,7 +126,7 @@ fn elections_70_log_without_its_first_segment_is_damaged() {
 
 /// Recovery leaves only a gap in the offsets, which compaction could have made too.
 #[test]
-fn elections_70_compacted_log_stays_damaged_through_crashes_until_its_repair() {
+fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
     for is_deleted in [true, false] {
         let fs = disk();
         let mut log = open(&fs, options(small_segments(200)));
@@ -159,7 +159,7 @@ fn log_31_start_of_an_empty_log_survives_a_power_cut() {
 }
 
 #[test]
-fn elections_70_power_cut_during_a_deletion_is_no_damage() {
+fn elections_73_power_cut_during_a_deletion_is_no_damage() {
     type Deletion = fn(&mut Log) -> Result<(), StorageError>;
     let deletions: [Deletion; 2] = [
         |log| log.delete_old_segments(i64::MAX, i64::MAX).map(drop),
@@ -212,7 +212,7 @@ fn log_31_recovery_truncates_before_a_corrupt_batch() {
 }
 
 #[test]
-fn log_31_failed_sync_poisons_the_log_until_recovery() {
+fn log_35_failed_sync_poisons_the_log_until_recovery() {
     let (faulty, fs) = faulty();
     let mut log = open(&fs, every_batch(LogConfig::default()));
     fill(&mut log, 2);

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn ui_33_case_is_ignored_unless_asked() {
+    fn ui_41_case_is_ignored_unless_asked() {
         let mut record = ConsumerRecord::new("t", 0, 0);
         record.key = Some(r#"{"Id":"Ab"}"#.into());
         record.value = Some(r#"{"city":"K\u00f6ln","net":"Émile","key":{"Id":"Cd"}}"#.into());

@@ -52,7 +52,7 @@ async fn dump_log_segments_reads_segments_of_all_codecs() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn log_32_kafka_reads_compacted_segments() -> Result<()> {
+async fn log_36_kafka_reads_compacted_segments() -> Result<()> {
     if !tools::available() {
         return Ok(());
     }

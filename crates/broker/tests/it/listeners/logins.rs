@@ -110,7 +110,7 @@ async fn security_36_handshake_0_is_followed_by_bare_tokens() {
 }
 
 #[tokio::test]
-async fn security_37_failure_comes_after_the_delay_and_closes() {
+async fn security_67_failure_comes_after_the_delay_and_closes() {
     let broker = start(&[ADA]).await.unwrap();
     let (mut client, started_at) = (Client::to(&broker).await, Instant::now());
     assert_eq!(client.plain("ada", "wrong").await, FAILED);
@@ -119,7 +119,7 @@ async fn security_37_failure_comes_after_the_delay_and_closes() {
 }
 
 #[tokio::test]
-async fn security_37_delayed_failure_holds_up_no_other_login() {
+async fn security_67_delayed_failure_holds_up_no_other_login() {
     let broker = start(&[ADA, ("connection.failed.authentication.delay.ms", "3600000")]).await.unwrap();
     let mut failing = Client::to(&broker).await;
     failing.call(1, &handshake("PLAIN")).await;

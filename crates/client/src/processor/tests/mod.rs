@@ -244,7 +244,7 @@ fn processor_03_hot_key_keeps_the_drain_short() {
 }
 
 #[test]
-fn processor_03_waiting_record_does_not_keep_its_response() {
+fn processor_19_waiting_record_does_not_keep_its_response() {
     let mut play = Play::new(rules(), "a");
     let response = bytes::Bytes::from(batch(1, Some(b"a")));
     play.scheduler.add_records(play.reader, ConsumerRecords::for_test(1..2, response.clone()), play.now);
@@ -264,7 +264,7 @@ fn processor_04_deleted_topic_is_released_at_once() {
 }
 
 #[test]
-fn processor_06_handler_gets_a_moment_after_the_thread_was_held_up() {
+fn processor_20_handler_gets_a_moment_after_the_thread_was_held_up() {
     let mut play = Play::new(Rules { handler_timeout: Some(PAUSE), ..rules() }, "ab");
     play.now += PAUSE * 2;
     assert_eq!(play.scheduler.overdue_tasks(play.now).len(), 2);

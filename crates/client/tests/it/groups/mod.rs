@@ -302,7 +302,7 @@ async fn consumer_01_kinds_of_subscriptions_exclude_each_other() -> TestResult {
 }
 
 #[tokio::test]
-async fn consumer_11_negative_offsets_and_times_are_refused() -> TestResult {
+async fn consumer_88_negative_offsets_and_times_are_refused() -> TestResult {
     let mut consumer = Consumer::builder("localhost:1").group("g").build()?;
     consumer.assign([(first(), StartAt::End)])?;
     assert!(consumer.control().seek(&first(), StartAt::Offset(-1)).is_err());

@@ -169,7 +169,7 @@ impl Drop for PanicsWhenDropped {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn processor_06_panic_and_timeout_are_failures_without_a_runtime() -> TestResult {
+async fn processor_20_panic_and_timeout_are_failures_without_a_runtime() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let processor = subscribed(member(&broker))?.process(Order::ByPartition);

@@ -183,7 +183,7 @@ async fn share_10_close_returns_a_failed_acknowledgement() -> TestResult {
 }
 
 #[tokio::test]
-async fn share_02_name_of_a_consumer_group_is_refused() -> TestResult {
+async fn share_48_name_of_a_consumer_group_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     Admin::new(broker.bootstrap())?.alter_group_offsets("q", [(first(), 0)]).await?.all()?;
     let mut worker = worker(&broker)?;

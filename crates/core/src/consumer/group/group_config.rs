@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn consumer_03_contradicting_settings_are_refused() {
+    fn consumer_87_contradicting_settings_are_refused() {
         let set = |pairs: &[(&str, &str)]| {
             let mut config = GroupConfig::default();
             pairs.iter().for_each(|(key, value)| config.set(key, value).expect("valid alone"));

@@ -211,7 +211,7 @@ fn transaction_errors_04_init_can_follow_a_missing_right() {
 }
 
 #[test]
-fn transaction_errors_04_invalid_timeout_names_the_setting() {
+fn transaction_errors_10_invalid_timeout_names_the_setting() {
     let mut test = TransactionTest::new(2, &[]);
     test.inject(InitProducerId, Refuse(ErrorCode::INVALID_TRANSACTION_TIMEOUT));
     assert_fails(test.init(), "`transaction.timeout.ms` must be");

@@ -143,7 +143,7 @@ fn share_20_partitions_are_assigned_once_initialized() {
 }
 
 #[test]
-fn share_20_only_new_partitions_of_a_known_topic_count_as_added() {
+fn share_51_only_new_partitions_of_a_known_topic_count_as_added() {
     let mut groups = Groups::new();
     // The first try of each change fails.
     for (partitions, added) in [(4, vec![]), (6, vec![4, 5])] {

@@ -48,7 +48,7 @@ fn replace((resource_type, resource): (i8, &str), name: &str, value: &str) -> Al
 }
 
 #[tokio::test]
-async fn admin_13_secret_settings_have_no_value() {
+async fn admin_45_secret_settings_have_no_value() {
     let (name, login) = (
         "listener.name.sasl_plaintext.plain.sasl.jaas.config",
         "PlainLoginModule required user_ada=hunter2;",
@@ -75,7 +75,7 @@ async fn admin_29_new_connection_limit_takes_effect() {
 }
 
 #[tokio::test]
-async fn admin_30_unknown_resource_type_fails_all_resources() {
+async fn admin_47_unknown_resource_type_fails_all_resources() {
     let (_broker, mut client) = start(&[]).await;
     let results = client.call(4, &describe(&[(TOPIC, "t"), (99, "t")])).await.results;
     assert!(results.iter().map(|result| result.error_code).eq([ErrorCode::INVALID_REQUEST; 2]));

@@ -19,7 +19,7 @@ const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 
 #[tokio::test]
-async fn share_20_added_partition_starts_at_its_first_record() {
+async fn share_51_added_partition_starts_at_its_first_record() {
     let queue = Queue::start(1, &[]).await;
     let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
     queue.call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false }).await;

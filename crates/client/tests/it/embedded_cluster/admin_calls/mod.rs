@@ -94,7 +94,7 @@ async fn admin_06_error_after_a_lost_response_says_so() -> TestResult {
 }
 
 #[tokio::test]
-async fn admin_07_only_the_throttled_topic_is_repeated() -> TestResult {
+async fn admin_44_only_the_throttled_topic_is_repeated() -> TestResult {
     let (cluster, admin) = start().await?;
     let exceeded = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
     for (retries, sizes, error) in [(true, vec![2, 1], None), (false, vec![2], Some(exceeded))] {
@@ -212,7 +212,7 @@ async fn admin_13_asking_creates_no_topic() -> TestResult {
 }
 
 #[tokio::test]
-async fn admin_13_needless_election_is_no_failure() -> TestResult {
+async fn admin_46_needless_election_is_no_failure() -> TestResult {
     let (_cluster, admin) = start().await?;
     assert!(!admin.elect_leaders(ElectionType::Preferred, [t0()]).await?.one()?);
     admin.alter_partition_reassignments([(t0(), Some(vec![2, 1]))]).await?.one()?;

@@ -122,7 +122,7 @@ fn share_06_cut_off_batch_is_released() {
 }
 
 #[test]
-fn share_45_empty_batch_and_absurd_ranges_do_no_harm() {
+fn share_50_empty_batch_and_absurd_ranges_do_no_harm() {
     let mut empty = batch(0, 0);
     empty.truncate(BATCH_HEADER_LEN);
     empty[8..12].copy_from_slice(&49_i32.to_be_bytes());

@@ -27,7 +27,7 @@ fn share_02_fenced_member_joins_again_with_the_same_id() {
 }
 
 #[test]
-fn share_02_group_of_another_type_is_named_in_the_error() {
+fn share_48_group_of_another_type_is_named_in_the_error() {
     let mut worker = Worker::new(&[1], &[]);
     worker.script().refusals.push_back((ApiKey::ShareGroupHeartbeat, ErrorCode::GROUP_ID_NOT_FOUND));
     let error = worker.poll().unwrap_err().to_string();
@@ -36,7 +36,7 @@ fn share_02_group_of_another_type_is_named_in_the_error() {
 }
 
 #[test]
-fn share_02_member_without_polls_leaves_until_the_next_one() {
+fn share_49_member_without_polls_leaves_until_the_next_one() {
     let (mut worker, _) = Worker::holding(1, &[("max.poll.interval.ms", "2000")]);
     worker.harness.advance(secs(10));
     assert_eq!(worker.member_epochs(), [0, 1, -1]);
