@@ -204,7 +204,7 @@ impl Broker {
             &context.clock,
         );
         let background = Background::start(&context);
-        // The clients of a broker that was restarted need not ask again.
+        // Wait until the groups are loaded, so that the clients of a restarted broker do not get COORDINATOR_LOAD_IN_PROGRESS.
         context.groups.runtime().wait_until_loaded().await;
         context.transactions.runtime().wait_until_loaded().await;
         let period = context.registry.heartbeat_interval();

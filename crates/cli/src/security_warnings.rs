@@ -8,7 +8,7 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// The module of the client that warns of an unencrypted login, for example.
+/// The log target of the client's security warnings, such as the one about an unencrypted login.
 const TARGET: &str = "milena::security";
 
 /// Each client warns of its settings when it is built. A command has several clients, and `milena ui` has one for each search.

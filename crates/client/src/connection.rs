@@ -50,7 +50,8 @@ pub(crate) async fn run<C: Connector>(
     let serve = async {
         let stream = channels.connector.connect(host, address).await?;
         let stream = ProgressReporter::new(stream, C::unsent_bytes, connection, &events);
-        // Before TLS, or the core would start more connections to a broker whose handshakes are already slow.
+        // Report the connection before the TLS handshake. Otherwise the core would start more connections to a broker whose handshakes are
+        // already slow.
         report(&events, Event::Connected { connection }).await?;
         let Some(tls) = &channels.security.tls else {
             return Connection::new(connection, stream, &events).run(&mut frames, max_frame).await;
@@ -63,7 +64,7 @@ pub(crate) async fn run<C: Connector>(
     };
     let Err(error) = serve.await else { return };
     let event = channels.explain_tls_failure(connection, &error).unwrap_or_else(|| {
-        // The client's own refusals have these two kinds. The operating system never uses them.
+        // The client uses these two error kinds when it rejects data itself. The operating system never returns them.
         let is_hang_up = !matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidData);
         Event::Disconnected { connection, reason: error.to_string(), is_hang_up }
     });
@@ -145,7 +146,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// On a slow link, a fetch response can need longer than request.timeout.ms. Asking again would never end (unhealthy_65).
+    /// Reports progress when part of a response arrives. On a slow link, a fetch response can take longer than request.timeout.ms, and
+    /// every retry would time out too (unhealthy_65).
     async fn report_partial_response(&mut self) -> io::Result<()> {
         if self.inbox.is_empty()
             || !self.outbox.is_handshake_done

@@ -1,4 +1,4 @@
-//! [`dependency`]: tells the failure of a dependency from a bad record.
+//! [`dependency`]: distinguishes the failure of a dependency from a bad record.
 
 use std::cell::RefCell;
 use std::error::Error;
@@ -118,7 +118,7 @@ pub(crate) enum CallEnd {
 pub(crate) struct OpenWaits {
     dependencies: Arc<()>,
     producers: Arc<()>,
-    /// The newest one, which the next delivery can usually use again without an allocation.
+    /// The most recent waker, which the next delivery can usually use again without an allocation.
     delivery_waker: Option<Arc<DeliveryWaker>>,
     /// The last call that has ended in the current poll.
     pub(crate) call_end: Option<CallEnd>,

@@ -44,7 +44,7 @@ const YIELDS_WHEN_LATE: usize = 3;
 /// Reports when a driver's thread has ended.
 #[derive(Clone, Debug)]
 pub(crate) struct DriverHandle {
-    /// It has no permits, and is closed when the driver ends. A watch channel would wake its waiters in random order.
+    /// A semaphore without permits, which is closed when the driver ends. A watch channel would wake its waiters in random order.
     alive: Arc<Semaphore>,
 }
 

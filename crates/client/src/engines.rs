@@ -93,7 +93,8 @@ impl FetchedRecords {
 impl Iterator for FetchedRecords {
     type Item = Result<ConsumerRecord>;
 
-    /// Returns None at the end, and after a seek, a pause or a revocation. The last record also passes the transaction markers behind it.
+    /// Returns None at the end, and after a seek, a pause or a revocation. The last record also moves the position past the transaction
+    /// markers that follow it.
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let next = self.cursor.next(&self.records);

@@ -1,6 +1,6 @@
 //! The machine of a client: time, random numbers, tasks, blocking work and names. A simulation replaces it, and the sockets too.
 //!
-//! Without the feature `simulation`, a [`Machine`] has no size and no branch. TLS and SASL always use the real machine.
+//! Without the feature `simulation`, a [`Machine`] is a zero-sized type and costs nothing. TLS and SASL always use the real machine.
 
 use std::io;
 use std::net::SocketAddr;

@@ -36,7 +36,7 @@ const MAX_HEADER_BYTES: usize = 32 << 10;
 const MAX_BODY_BYTES: usize = 8 << 20;
 /// A connection without a complete request is closed after this time.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same while many connections are open and a token is needed. Strangers must not keep the user out with silent ones.
+/// A shorter timeout for when many connections are open and a token is required, so that idle connections cannot lock the user out.
 const CROWDED_HEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A server that has its port, but does not answer yet.

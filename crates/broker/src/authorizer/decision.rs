@@ -131,7 +131,8 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// The client chooses the name. So it is shortened and escaped, or it could flood or forge the log.
+/// Formats a resource for the log. The client chooses the name, so it is shortened and escaped. Otherwise a client could flood the log or
+/// forge entries.
 impl fmt::Display for Resource<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const LONGEST_TOPIC_NAME: usize = 249;

@@ -31,7 +31,8 @@ impl Authorizer {
         Arc::new(Self { config, configs, denials: PeerLog::new() })
     }
 
-    /// Checks a request between brokers, also if ACLs are not checked. No ACL allows it to a client.
+    /// Checks that an inter-broker request really comes from a broker. This applies even without an authorizer, and no ACL can allow such a
+    /// request to a client.
     pub(crate) fn authorize_broker(&self, session: &ConnectionSession, api: ApiKey) -> Result<(), ErrorCode> {
         let ConnectionSession { principal, address, is_broker: false, .. } = session else { return Ok(()) };
         let denied =
@@ -105,7 +106,7 @@ impl Rights {
         })
     }
 
-    /// Checks an operation without logging: for the entries of a list, or if another right is enough, too.
+    /// Checks an operation without logging a denial. Use it to filter a list, or when another permission would also be enough.
     pub(crate) fn allows(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
         self.0.as_ref().is_none_or(|client| client.query(|query| query.decide(operation, resource).is_ok()))
     }

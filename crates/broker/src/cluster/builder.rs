@@ -27,7 +27,7 @@ use crate::{BrokerConfig, BrokerError, ListenerConfig};
 
 /// The listener for requests between brokers, including the controller's.
 const INTERNAL: &str = "INTERNAL";
-/// Added to its name until the setting `listeners` has no listener with that name.
+/// A prefix that is added to the internal listener's name as often as necessary to avoid a clash with the names in `listeners`.
 const INTERNAL_PREFIX: &str = "MILENA_";
 
 /// Default session timeout. Kafka uses 9 s, because networks and garbage collection can delay heartbeats. Here they cannot, and a test that
@@ -250,7 +250,7 @@ impl EmbeddedClusterBuilder {
         }
         ignored.remove("broker.session.timeout.ms");
         warn_of_ignored_settings("the brokers", &ignored);
-        // Not earlier: a refused setting must not leave the directory secured.
+        // This comes after the validation, because a rejected setting must not leave the directory secured.
         if let Some(secured) = &secured {
             secured.save(&data_dir)?;
         }
@@ -269,7 +269,7 @@ impl EmbeddedClusterBuilder {
         Ok(PreparedCluster { configs, registry, secured, data_dir, services: self.services.clone() })
     }
 
-    /// Kafka has the session timeout among the settings of a broker.
+    /// Returns the session timeout, which can also be given as a broker setting, as in Kafka.
     fn session_timeout_of(&self, config: &BrokerConfig) -> Result<Duration, BrokerError> {
         let set = config.stored.get("broker.session.timeout.ms");
         let timeout =
@@ -348,14 +348,15 @@ impl EmbeddedClusterBuilder {
                 config.listeners.push(internal);
             }
         }
-        // The login is then one for a listener of clients, which the brokers do not use.
+        // If the settings name a client listener as the inter-broker listener, the configured login is meant for that listener. Our brokers
+        // use their own, so it does not apply.
         let of_kafka = config.declared_listeners.inter_broker();
         if of_kafka.is_some_and(|name| config.is_for_clients(name))
             || config.declared_listeners.contains(INTERNAL)
         {
             config.security.inter_broker_mechanism = None;
         }
-        // Kafka's default asks for nothing, unless that listener has SASL.
+        // GSSAPI is Kafka's default mechanism, so ignore it unless the inter-broker listener really uses SASL.
         if !config.security.protocol(config.inter_broker_listener()).has_sasl() {
             config.security.inter_broker_mechanism.take_if(|mechanism| *mechanism == Mechanism::Gssapi);
         }

@@ -178,8 +178,8 @@ impl EmbeddedCluster {
     /// Cuts a client off like a crash of its host: the brokers handle no more requests with this `client.id`, and close none of its
     /// connections. A request that has already arrived still gets its response.
     ///
-    /// Its groups notice that when its session times out, or at once after [`expire_client`](Self::expire_client). Give its successor
-    /// another `client.id`.
+    /// The client's groups notice the crash when its session times out, or at once after [`expire_client`](Self::expire_client). Give the
+    /// client that replaces it a different `client.id`.
     ///
     /// # Errors
     /// [`ClusterError::Cluster`] if the id is empty.

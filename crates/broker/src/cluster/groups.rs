@@ -195,7 +195,7 @@ impl EmbeddedCluster {
         leader.and_then(|id| self.available_broker(id)).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// Repeats `ask` until it succeeds: all its errors are those of a coordinator that moves.
+    /// Repeats `ask` until it succeeds. Any error is taken to mean that the coordinator is moving.
     pub(super) async fn ask_coordinator<'a, T>(
         &self,
         what: &str,

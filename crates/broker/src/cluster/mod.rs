@@ -211,7 +211,8 @@ impl EmbeddedCluster {
                 },
             );
             cluster.brokers.lock().insert(id, broker);
-            // Otherwise the brokers would race for the role, and a test would rarely meet another controller than broker 1.
+            // Let broker 1 become the controller before the others start. Otherwise the brokers would race for the role, and a test would
+            // occasionally get a different controller.
             cluster.wait_for_election().await?;
         }
         cluster.wait("a controller that every broker knows", Self::all_brokers_known).await?;
@@ -471,7 +472,7 @@ impl EmbeddedCluster {
         self.stop_broker(id, true).await
     }
 
-    /// The end of the whole cluster is no fault.
+    /// Stops a broker without recording a fault, because shutting down the whole cluster is not one.
     async fn stop_broker(&self, id: i32, is_fault: bool) -> Result<(), ClusterError> {
         let _lifecycle_lock = self.member(id)?.lifecycle_lock.lock().await;
         let broker = self.remove_running(id)?;

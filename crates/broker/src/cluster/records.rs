@@ -24,7 +24,7 @@ use crate::tasks::{Clock, MAX_TIMEOUT, blocking};
 const READ_BYTES: usize = 4 << 20;
 /// The maximum size of a decompressed batch. Brokers refuse larger ones.
 pub(super) const MAX_BATCH_INFLATED: usize = 256 << 20;
-/// The errors of an append that end with a new leader, or when replicas return.
+/// The transient errors of an append, which go away when there is a new leader or when replicas return.
 const PASSING_ERRORS: [ErrorCode; 3] =
     [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::KAFKA_STORAGE_ERROR];
 
@@ -173,7 +173,7 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Returns `None` after an error that may pass.
+    /// Returns `None` after a transient error.
     async fn append(
         &self,
         leader: &Arc<Partition>,

@@ -47,7 +47,7 @@ pub(super) struct RunningService {
     name: &'static str,
     host_id: i32,
     address: String,
-    /// A task polls it. The cluster drops it itself, so that the port is free when the cluster has ended.
+    /// The service's future, which a task polls. The cluster drops it itself, so that the port is free when the cluster has ended.
     work: Arc<Mutex<Option<ServiceTask>>>,
     task: JoinHandle<()>,
 }

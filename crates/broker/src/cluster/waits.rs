@@ -56,7 +56,8 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Calls `look` until it returns a value, and not a description of what is there instead.
+    /// Calls `look` until it returns the awaited value. Until then, `look` returns a description of the current state for the timeout's
+    /// error.
     async fn poll<'a, T>(
         &self,
         what: String,
@@ -133,7 +134,8 @@ impl GroupWait<'_> {
         self
     }
 
-    /// Waits until the group has exactly this number of members, and no rebalance is in progress. It must exist, also for 0.
+    /// Waits until the group has exactly this number of members, and no rebalance is in progress. The group must exist even if the number
+    /// is 0.
     pub fn members(mut self, count: usize) -> Self {
         self.members = Some(count);
         self

@@ -25,7 +25,8 @@ impl DynamicSettings {
         self.set_acl(acl, None);
     }
 
-    /// An ACL is a setting of its pattern. The name has all other fields, and the value is empty.
+    /// Stores an ACL as a dynamic setting of its resource pattern. The setting's name encodes the ACL's other fields, and its value is
+    /// empty.
     fn set_acl(&mut self, acl: &AclBinding, value: Option<String>) {
         let resource = SettingResource::Acl {
             resource_type: acl.pattern.resource_type.code(),
@@ -48,7 +49,7 @@ pub(crate) struct AclIndex {
 #[derive(Debug, Clone, Default)]
 struct AclsOfType {
     literal: AclsByName,
-    /// By the length of the prefix. A name needs one lookup for each length in use.
+    /// The prefixed ACLs, grouped by the length of the prefix. A name needs one lookup for each length in use.
     prefixed: BTreeMap<usize, AclsByName>,
 }
 

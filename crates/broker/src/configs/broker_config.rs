@@ -27,9 +27,9 @@ settings! {
     /// The configuration of a broker. Names and defaults are those of Kafka's `server.properties`, except where a comment says otherwise.
     ///
     /// # Retention
-    /// A data directory remembers the settings that decide what it keeps: those of retention, compaction and segments, the expiry of offsets
-    /// and producers, and `delete.topic.enable`. A later start uses them in place of the defaults. To return to a default, name it with
-    /// [`set`](Self::set): a field that has its default value counts as not set.
+    /// A data directory remembers the settings that determine how long data is kept: those for retention, compaction and segments, the
+    /// expiry of offsets and producers, and `delete.topic.enable`. A later start uses them in place of the defaults. To return to a
+    /// default, pass it to [`set`](Self::set), because a field that has its default value counts as not set.
     #[non_exhaustive]
     pub struct BrokerConfig;
     parts {
@@ -61,7 +61,7 @@ settings! {
         pub inter_broker_listener_name: Option<String> = None,
         /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
         pub stored: BTreeMap<String, String> = BTreeMap::new(),
-        /// The names for the warning of the start about settings without an effect. Empty it if you report them yourself.
+        /// The settings that have no effect here, which the broker lists in a warning at startup. Clear this if you report them yourself.
         pub ignored_settings: BTreeSet<String> = BTreeSet::new(),
         /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
         #[doc(hidden)]

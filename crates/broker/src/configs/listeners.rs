@@ -130,7 +130,8 @@ impl DeclaredListeners {
                 "listener {name} is in controller.listener.names, so it must not serve clients"
             ));
         }
-        // After a typing error, the controller's listener would serve clients. Only a broker without that role does not have it.
+        // A typo in controller.listener.names would open the controller's listener to clients. So every name must be in `listeners`, unless
+        // this broker does not have the controller role.
         let has_all =
             !self.of_controller.is_empty() && self.of_controller.iter().all(|name| self.contains(name));
         if self.is_set() && self.is_controller.unwrap_or(!self.of_controller.is_empty()) && !has_all {

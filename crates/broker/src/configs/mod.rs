@@ -4,7 +4,8 @@
 //! Kafka's settings without an effect are in `stored_settings.txt`.
 //!
 //! Clients change settings, ACLs, quotas and SCRAM users in [`DynamicSettings`], which the registry saves as text. Requests read them from
-//! a [`ConfigSnapshot`]. So the user of a row with the option `dynamic` first asks [`SharedConfigs::broker_value`], and then the field.
+//! a [`ConfigSnapshot`]. So code that reads a setting marked `dynamic` must first ask [`SharedConfigs::broker_value`], and fall back to the
+//! field.
 
 mod acl_index;
 mod broker_config;

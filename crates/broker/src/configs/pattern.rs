@@ -26,7 +26,7 @@ pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, String> {
     let pattern = translate(pattern)?;
     // The parentheses below would make `a)(b` valid.
     let alone = compile(&pattern)?;
-    // A comment of the flag `x`, which RE2 lacks, can hide a group from `translate`.
+    // With the flag `x`, which RE2 lacks, a comment in the pattern can hide a capturing group from `translate`.
     if alone.captures_len() > 1 {
         return Err("unsupported syntax of a group".to_owned());
     }
@@ -48,7 +48,8 @@ fn translate(mut rest: &str) -> Result<String, String> {
         } else if let Some(class) = take_unicode_class(&mut rest)? {
             translated += &format!("[{class}]");
         } else if take_capture_start(&mut rest) {
-            // Matching takes memory for each pair of a state and a capturing group: gigabytes for a pattern of 32 KB.
+            // Make the group non-capturing. Matching takes memory for each pair of a state and a capturing group: gigabytes for a pattern
+            // of 32 KB.
             translated += "(?:";
         } else if take_prefix(&mut rest, "[") {
             translated += &take_class(&mut rest)?;

@@ -130,7 +130,7 @@ impl BrokerConfig {
         Ok(is_known)
     }
 
-    /// Returns false if a stronger name of the same field was set before.
+    /// Returns false if a synonym with higher precedence was set before.
     fn record_synonym(&mut self, name: &str) -> bool {
         for names in SYNONYMS {
             if let Some(rank) = names.iter().position(|known| *known == name) {

@@ -105,7 +105,7 @@ impl SharedConfigs {
         Self { broker: Some(id), ..self }
     }
 
-    /// Returns the dynamic value of a setting for this broker. With `None`, the value from its start counts.
+    /// Returns the dynamic value of a setting for this broker. `None` means that the value from the broker's startup configuration applies.
     pub(crate) fn broker_value<T: FromStr>(&self, name: &str) -> Option<T> {
         let snapshot = self.load();
         let value = |id| snapshot.settings.get(&SettingResource::Broker(id), name);

@@ -27,7 +27,7 @@ pub(crate) struct StoredSetting {
     pub(crate) name: &'static str,
     pub(crate) config_type: ConfigType,
     pub(crate) default: &'static str,
-    /// `*`, `=`, a range or a regular expression.
+    /// The allowed values: `*` for any, `=` for only the default, or else a range or a regular expression.
     allowed: &'static str,
     pub(crate) is_dynamic: bool,
 }
@@ -61,7 +61,7 @@ impl SettingScope {
         self.stored_settings().find(|setting| setting.name == name)
     }
 
-    /// Returns the name, the default and the description of each setting that has no default in the broker, sorted by name.
+    /// Returns the name, built-in default and description of each setting that does not inherit from a broker setting, sorted by name.
     pub(crate) fn defaults(self) -> Vec<(&'static str, Value, String)> {
         let mut all = match self {
             Self::Topic => defaults_of::<TopicConfig>(),

@@ -12,7 +12,8 @@ pub(crate) fn log_row(name: &str) -> Option<&'static Row> {
 }
 
 settings! {
-    /// The settings of a topic that have no default in the broker. Their users read the text in the `ConfigSnapshot`.
+    /// The settings of a topic that do not inherit a default from a broker setting. Code that needs them reads their text from the
+    /// `ConfigSnapshot`.
     pub(super) struct TopicConfig: Default;
 
     /// Whether share groups can use this topic for dead letters.

@@ -68,8 +68,8 @@ impl ControlRequestHandler {
         self.register(info, |intact_logs| *intact_logs = IntactLogs::default(), ReplicaManager::go_online)
     }
 
-    /// Keeps the fence locked: no request for the old broker epoch may change a recovered log, and no request for the new one may come
-    /// before stray replicas are removed.
+    /// Registers the broker while the `ControlFence` is locked. The lock matters because no request for the old broker epoch may change a
+    /// recovered log, and no request for the new one may come before stray replicas are removed.
     fn register(
         &self,
         info: BrokerInfo,

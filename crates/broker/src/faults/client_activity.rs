@@ -1,4 +1,4 @@
-//! [`ClientTable`]: the clients of a cluster, and how long a fault keeps their records away.
+//! [`ClientTable`]: the clients of a cluster, and how long a fault interrupts their writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -22,7 +22,8 @@ pub(crate) const BROKER_CLIENT_ID: &str = "milena-broker";
 /// Size of the length field before a frame.
 const LENGTH_PREFIX: usize = 4;
 
-/// The APIs that only brokers send to each other. Other APIs spare the brokers unless the intercept includes them.
+/// The APIs that only brokers send to each other. For all other APIs, an intercept ignores requests from brokers unless it explicitly
+/// includes them.
 const APIS_OF_BROKERS: [ApiKey; 11] = [
     ApiKey::LeaderAndIsr,
     ApiKey::StopReplica,
@@ -99,7 +100,7 @@ impl Intercept {
         self
     }
 
-    /// Selects only a share of the requests, above 0 and up to 1. They are spread evenly: 0.25 selects each fourth request.
+    /// Selects only a fraction of the requests, above 0 and up to 1. They are spread evenly: 0.25 selects every fourth request.
     pub fn share(mut self, share: f64) -> Self {
         self.share = share;
         self
@@ -458,7 +459,7 @@ pub struct MockedPartition {
     pub unreplicated_on: Option<i32>,
 }
 
-/// A cluster without mocked partitions takes no lock.
+/// The mocked partitions of a cluster. A cluster without mocked partitions takes no lock.
 #[derive(Debug, Default)]
 pub(crate) struct MockedPartitions(OnceLock<Mutex<BTreeMap<(String, i32), MockedPartition>>>);
 

@@ -50,7 +50,7 @@ async fn handle(
     for transaction in request.transactions {
         let mode =
             if transaction.verify_only { AddPartitionsMode::VerifyOnly } else { AddPartitionsMode::ByLeader };
-        // A leader names only its own partitions, and among them those of __consumer_offsets.
+        // A leader names only its own partitions, which can include those of __consumer_offsets.
         let refused =
             (!context.session.is_broker).then(|| partition_refusals(context, &transaction, |_| true));
         let topic_results = match refused.flatten() {

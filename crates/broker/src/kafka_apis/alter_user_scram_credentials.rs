@@ -21,7 +21,7 @@ pub(super) const API: ApiRow =
     row!(AlterUserScramCredentialsRequest, 0..=0, waits, [Alter on cluster], error_response);
 
 const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
-/// The salt is sent to clients that have not logged in.
+/// The allowed sizes of a salt. They are limited because the salt is sent to clients that have not logged in.
 const SALT_BYTES: RangeInclusive<usize> = 1..=1_024;
 
 type UserResult<T> = Result<T, (ErrorCode, &'static str)>;

@@ -19,7 +19,7 @@ pub(super) const API: ApiRow = row!(ApiVersionsRequest, 0..=5, inline, [anyone],
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
 
-/// The level 4.4-IV2. No record of this broker depends on it, but tools take it for the version of Kafka.
+/// The level 4.4-IV2. No record of this broker depends on it, but tools derive the Kafka version from it.
 const METADATA_VERSION: i16 = 33;
 
 /// The node id of a client that does not expect a certain broker.
@@ -55,7 +55,7 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
         api_keys.retain(|_| rows.next().is_some_and(|row| !row.is_for_brokers));
     }
     if config.telemetry_receiver.is_none() {
-        // Otherwise every Java client would ask for a subscription.
+        // Hide the telemetry APIs if the broker has no receiver for metrics. Otherwise every Java client would ask for a subscription.
         api_keys.retain(|api| {
             ![ApiKey::GetTelemetrySubscriptions as i16, ApiKey::PushTelemetry as i16].contains(&api.api_key)
         });

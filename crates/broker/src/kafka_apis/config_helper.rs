@@ -178,7 +178,7 @@ fn without_value(name: &str, config_type: ConfigType, doc: String) -> Entry {
     }
 }
 
-/// Adds a source that counts more than the earlier ones, if it has a value.
+/// Adds a source that takes precedence over the earlier ones, if it has a value.
 fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
     let Some(value) = value.map(str::trim) else { return };
     let value = if entry.config_type == type_code(ConfigType::Boolean) {

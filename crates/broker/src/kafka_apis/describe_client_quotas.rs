@@ -48,7 +48,7 @@ fn describe(
 
 fn check_component(part: &ComponentData) -> Result<(), ControllerError> {
     if let Err(message) = QuotaEntityType::collect(std::iter::once((part.entity_type.as_str(), ()))) {
-        // Kafka assumes that a later version knows any type that has a name.
+        // Kafka answers an unknown, non-empty entity type with UNSUPPORTED_VERSION, on the assumption that a later version may know it.
         let is_empty = part.entity_type.is_empty();
         return refuse(
             if is_empty { ErrorCode::INVALID_REQUEST } else { ErrorCode::UNSUPPORTED_VERSION },

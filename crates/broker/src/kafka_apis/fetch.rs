@@ -47,9 +47,9 @@ pub(super) const API: ApiRow = row!(FetchRequest, 4..=18, replies, [rights], err
 
 /// The broker's `fetch.max.bytes`: upper limit of a response, whatever the client requests.
 pub(super) const FETCH_MAX_BYTES: usize = 55 * 1024 * 1024;
-/// A copy of this size is faster than a switch to another thread.
+/// Reads up to this size run on the current thread, because copying the data is faster than switching to a blocking thread.
 const SMALL_READ_BYTES: u64 = 128 * 1024;
-/// Upper limit for `max_wait_ms`. Clients use 500 ms; a request with years must not occupy the broker for that long.
+/// Upper limit for `max_wait_ms`. Clients use 500 ms; a request that asks for years must not occupy the broker for that long.
 pub(super) const MAX_WAIT: Duration = Duration::from_mins(5);
 /// The first version with which a consumer may read from a follower (KIP-392).
 const FOLLOWER_READ_VERSION: i16 = 11;
@@ -219,7 +219,7 @@ impl PartitionReads {
 
 impl FetchParams {
     fn new(request: &FetchRequest, context: &RequestContext, rights: Rights) -> Self {
-        // A larger response would be followed by a very long pause.
+        // Limit the response to the burst that the client's quota allows. A larger response would be followed by a very long pause.
         let burst = context.quota(QuotaType::Fetch).map_or(usize::MAX, |quota| quota.burst() as usize);
         let replica_id = replica_id(request, context);
         Self {

@@ -1,7 +1,7 @@
 //! Forwards admin requests to the controller (KIP-590), so that a client can send them to any broker.
 //!
-//! The broker that has the client's connection checks its rights and its quotas, and forwards only the parts that have passed. The controller
-//! trusts other brokers, so the request needs no envelope with the client's principal, as it does in Kafka.
+//! The broker that has the client's connection checks its rights and its quotas, and forwards only the parts that have passed. The
+//! controller trusts other brokers, so unlike in Kafka, the request needs no envelope with the client's principal.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 impl RequestContext {
     /// Like [`forward`](Self::forward), for a request with a timeout.
     ///
-    /// With ZooKeeper, a timeout of 0 meant "do not wait for the result". Today's controller drops a request whose time is over before
-    /// it starts to work on it, so such a request changes nothing.
+    /// With ZooKeeper, a timeout of 0 meant "do not wait for the result". Today's controller drops a request whose timeout has expired
+    /// before it starts to work on it, so such a request changes nothing.
     pub(super) async fn forward_in_time<R: Request<Response: Response>>(
         &self,
         request: &R,

@@ -1,5 +1,5 @@
 //! IncrementalAlterConfigs (key 44), versions 0 and 1. The controller changes topics; other brokers forward that part of the request.
-//! They authorize it before, with the principal and the address of the client.
+//! They authorize it first, with the principal and the address of the client.
 //!
 //! Any broker changes groups, client metrics and the defaults of brokers. Only a broker itself changes its own settings and loggers.
 

@@ -10,7 +10,7 @@ use super::api_row::ActiveRequest;
 use crate::network::{CloseReason, Reply};
 use crate::tasks::{BoxFuture, blocking};
 
-/// Size from which on decoding and handling a request takes longer than a switch to another thread.
+/// The size at which decoding and handling a request takes longer than a switch to another thread.
 const LARGE_BYTES: usize = 16 * 1024;
 /// Number of large requests that run at the same time. More would leave no processor for small requests.
 const MAX_CONCURRENT: usize = 2;

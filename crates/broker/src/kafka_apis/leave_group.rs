@@ -1,6 +1,6 @@
 //! LeaveGroup (key 13), versions 0 to 5.
 //!
-//! Supported: everything; several members at once from version 3 on.
+//! All fields are supported. From version 3, one request can remove several members.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::leave_group_response::MemberResponse;

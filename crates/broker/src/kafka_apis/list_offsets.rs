@@ -47,7 +47,7 @@ fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights)
         READ_COMMITTED => Reader::Committed,
         _ => Reader::Uncommitted,
     };
-    // As in Kafka. Otherwise one request could decompress the same batch 100,000 times.
+    // Reject partitions that are listed twice, as Kafka does. Otherwise one request could decompress the same batch 100,000 times.
     let repeated = repeated(request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|requested| (requested.partition_index, topic.name.as_str()))
     }));

@@ -118,7 +118,7 @@ use crate::tasks::{BoxFuture, blocking};
 
 pub(crate) use self::selected_topics::APIS_WITH_TOPICS;
 
-/// Number of partitions from which on encoding a metadata response takes longer than a switch to another thread.
+/// The number of partitions at which encoding a metadata response takes longer than a switch to another thread.
 const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
 /// How long a client's request waits for the broker's first metadata. Its client has given up by then (`request.timeout.ms`).

@@ -175,7 +175,7 @@ fn committed(
     offsets: &FetchedOffsets,
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(rights, offsets));
-    // By topic, because a copy of a long name for each partition could take gigabytes.
+    // Group by topic, because a copy of a long name for each partition could take gigabytes.
     let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
         let answered = answered.entry(requested.topic.clone().ok()).or_default();

@@ -55,7 +55,7 @@ const LEADER_HINT_VERSION: i16 = 10;
 const MIN_BATCH_LENGTH: i32 = 14;
 /// Looking up this many partitions takes longer than a switch to another thread.
 const LARGE_REQUEST_PARTITIONS: usize = 1_000;
-/// Upper limit for `timeout_ms`. Clients use 30 s; a request with weeks must not occupy the broker for that long.
+/// Upper limit for `timeout_ms`. Clients use 30 s; a request that asks for weeks must not occupy the broker for that long.
 const MAX_WAIT: Duration = Duration::from_mins(5);
 
 async fn handle(

@@ -31,7 +31,7 @@ pub(super) const API: ApiRow = row!(ShareFetchRequest, 1..=2, replies, [rights],
 
 /// The value of `share_acquire_mode` with which `max_records` also cuts a batch (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
-/// How many more partitions than the cluster a session may have. It also keeps partitions that do not exist.
+/// A session also keeps partitions that do not exist. It may exceed the cluster's number of partitions by this many.
 const MAX_UNKNOWN_PARTITIONS: usize = 500;
 
 async fn handle(
@@ -46,7 +46,7 @@ async fn handle(
             let reading = context.session.reading.clone();
             context.reply_later(async move {
                 if error_code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
-                    // The client tries again at once, so the broker makes the pause.
+                    // The client retries immediately, so the broker delays the response to avoid a busy loop.
                     let _elapsed = timeout_at(deadline, reading.closed()).await;
                 }
                 ShareFetchResponse { error_code, ..Default::default() }

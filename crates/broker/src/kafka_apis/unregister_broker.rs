@@ -1,6 +1,7 @@
 //! UnregisterBroker (key 64), version 0.
 //!
-//! Removes a dead broker from the fenced brokers and the voters. Kafka also removes a live broker, which then is in no metadata.
+//! Removes a dead broker from the fenced brokers and the voters. Unlike here, Kafka also allows removing a live broker, which then
+//! disappears from the metadata.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};

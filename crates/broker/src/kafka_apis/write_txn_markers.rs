@@ -1,6 +1,7 @@
 //! WriteTxnMarkers (key 27), versions 1 and 2.
 //!
-//! Coordinators send it, and admin clients that abort a hanging transaction. The response waits for the in-sync replicas.
+//! Transaction coordinators send this request, and so do admin clients that abort a hanging transaction. The response waits for the in-sync
+//! replicas.
 
 use std::collections::BTreeSet;
 

@@ -10,7 +10,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::MetricsWriter;
 use crate::configs::ClientSubscription;
 
-/// Kafka's limit. A further client replaces the one that expires first.
+/// The maximum number of tracked clients, as in Kafka. A further client replaces the one that expires first.
 const INSTANCES_MAX: usize = 16_384;
 
 #[derive(Debug, Default)]

@@ -23,7 +23,8 @@ use crate::faults::CutProbe;
 use crate::principal::Principal;
 use crate::tasks::{BoxFuture, MemoryReservation};
 
-/// Size of a request up to which it needs no reserved memory. Most requests are smaller, and a length field alone proves nothing.
+/// Requests up to this size need no memory reservation, and most are smaller. A larger request reserves memory only after this much has
+/// arrived, because anyone can send a large length field.
 const UNRESERVED_BYTES: usize = 64 * 1024;
 /// How long a connection keeps the buffer of a large request for the next one. An idle client must not occupy memory.
 pub(super) const LARGE_BUFFER_KEPT_FOR: Duration = Duration::from_secs(1);
@@ -334,7 +335,7 @@ impl<'a> Connection<'a> {
         else {
             return Ok(queued.await);
         };
-        // It has all permits of the connection until then.
+        // Until it is written, the reply holds all of the connection's memory permits.
         let written = async { queued.await && self.reserve(1).await.is_some() };
         // Only the minimum rate counts here: the writer notices a client that stalls.
         let progress = Instant::now() + self.shared.config.write_timeout;

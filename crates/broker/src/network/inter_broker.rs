@@ -190,7 +190,7 @@ fn denied(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 /// The range of the limit for the connections to one broker. Each transaction that waits for a slow replica occupies one.
 const MIN_LIMIT: usize = 8;
 const MAX_LIMIT: usize = 256;
-/// A pool uses one in this many of a listener's connections. The rest is for other pools and for replication.
+/// A pool may use the listener's connection limit divided by this number. The rest is for other pools and for replication.
 const LISTENER_SHARE: usize = 16;
 
 /// Opens connections when requests need them, and keeps them for later requests. Requests that wait for replication must not

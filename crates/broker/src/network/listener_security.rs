@@ -149,7 +149,8 @@ impl BrokerLogin {
         Ok(Self { mechanism, configured, hash, keys, salt, tls })
     }
 
-    /// Returns the user of a connection from `address`. The default name has the address, so a relayed login fails.
+    /// Returns the user of a connection from `address`. The default user name includes the address, so a login that an attacker relays from
+    /// another connection fails.
     pub(super) fn user_at(&self, address: SocketAddr) -> String {
         match &self.configured {
             Some(login) => login.user.clone(),

@@ -147,7 +147,7 @@ pub(super) fn take_secret_frame(buffer: &mut BytesMut, limit: usize) -> Result<O
     Ok(Some(frame))
 }
 
-/// Further connections wait in the operating system's backlog.
+/// The maximum number of logins in progress on a listener. Further connections wait in the operating system's backlog.
 const MAX_PENDING_LOGINS: usize = 128;
 const MAX_LARGE_TOKENS: usize = 4;
 /// Threads that run PBKDF2 for PLAIN.

@@ -5,7 +5,7 @@
 //!                                                              └ writer ◄─ bounded queue, in order ◄────────┘
 //! ```
 //!
-//! Before its first request, a connection passes TLS (`transport`) and SASL (`login`), which limits the pending logins.
+//! Before its first request, a connection goes through TLS (`transport`) and SASL (`login`), which limits the pending logins.
 //! `inter_broker` is the other end, for connections between brokers.
 //!
 //! Dropping the [`SocketServer`] ends its acceptors, and each acceptor ends its connections.

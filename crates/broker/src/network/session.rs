@@ -12,7 +12,8 @@ use crate::faults::ClientActivity;
 use crate::faults::journal::ConnectionTrace;
 use crate::principal::Principal;
 
-/// Clients use one. The limit keeps a connection from taking all of group.share.max.share.sessions.
+/// The maximum number of share sessions per connection. Real clients use one. The limit keeps a connection from taking all of
+/// group.share.max.share.sessions.
 const MAX_SHARE_SESSIONS: usize = 16;
 
 /// The client of a connection. It does not change after the first login.

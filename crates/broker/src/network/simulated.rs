@@ -24,7 +24,7 @@ pub(crate) struct SimulatedListener {
     gate: TaskGate,
     request_memory: Arc<ClientMemory>,
     quotas: Arc<ConnectionQuotas>,
-    /// One for each connection, because a channel wakes several receivers in random order.
+    /// One stop signal for each connection, because a channel wakes several receivers in random order.
     stops: Mutex<Vec<watch::Sender<bool>>>,
 }
 

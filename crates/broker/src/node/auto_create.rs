@@ -103,7 +103,8 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         topic.configs.push(CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) });
     };
     let min_isr = if name == SHARE_STATE_TOPIC {
-        // An update does not replace the one before it. The share coordinator deletes old records itself.
+        // This topic cannot be compacted, because an update does not replace the one before it. The share coordinator deletes old records
+        // itself.
         set("cleanup.policy", &"delete");
         set("retention.ms", &-1);
         set("retention.bytes", &-1);
@@ -112,7 +113,7 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         set("cleanup.policy", &"compact");
         transactions.state_log_min_isr
     };
-    // Kafka starts with a smaller value, and then cannot create the topic.
+    // Raise a value that is too small. Kafka accepts such a value at startup, and then fails to create the topic.
     set("segment.bytes", &segment_bytes.max(1 << 20));
     if name != OFFSETS_TOPIC {
         set("min.insync.replicas", &min_isr.min(topic.replication_factor));

@@ -14,7 +14,8 @@ use crate::metadata_cache::{MetadataSnapshot, NO_LEADER, PartitionMetadata};
 use crate::metrics::MetricsWriter;
 use crate::tasks::blocking;
 
-/// A coordinator answers only when its last records are replicated. The other metrics must not wait for that.
+/// How long to wait for the groups' metrics. A coordinator answers only when its last records are replicated. The other metrics must not
+/// wait for that.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The types of groups, each with its metric and its states.
@@ -104,7 +105,7 @@ impl BrokerContext {
         out.gauge("ActiveControllerCount", is_controller, "1 on the controller, 0 on the other brokers.");
         if is_controller {
             let moved = count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
-            // The metadata keeps such a leader if the controller cannot save a change, or if the broker is alone.
+            // The metadata keeps a leader with a failed disk if the controller cannot save a change, or if the broker is alone.
             let has_failed_disk = |id| view.brokers.get(&id).is_some_and(|broker| broker.log_dir_failed);
             let offline = count(metadata, |partition| {
                 partition.leader == NO_LEADER || has_failed_disk(partition.leader)

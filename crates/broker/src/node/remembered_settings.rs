@@ -12,7 +12,7 @@ use crate::configs::BrokerConfig;
 use crate::tasks::{DiskReserve, is_disk_full};
 
 const FILE: &str = "retention.json";
-/// A broker's entry has less than 1 KiB.
+/// The size limit for the file. A broker's entry has less than 1 KiB.
 const FILE_MAX: usize = 1 << 20;
 
 const RETENTION: &str = "log.retention.ms";
@@ -67,8 +67,8 @@ pub(crate) fn apply_remembered_settings(
     reserve.write(|| write_file_atomically(fs, &path, &content), is_disk_full).map_err(BrokerError::io(&path))
 }
 
-/// Returns the settings with the option `remembered`. Intervals have it because a long one turns its task off. Retention deletes whole
-/// segments, so their limits have it too.
+/// Returns the settings with the option `remembered`. They include check intervals, because a long interval effectively disables its task,
+/// and segment limits, because retention deletes whole segments.
 fn remembered_names() -> impl Iterator<Item = &'static str> {
     BrokerConfig::all_rows().into_iter().filter(|row| row.is_remembered).map(|row| row.broker_name)
 }

@@ -149,7 +149,7 @@ pub(crate) fn create_context(
         TransactionChannels { to_coordinators: pool(), to_leaders: pool(), fence: MarkerFence::default() };
     if let Err(error) = disk_reserve.allocate() {
         replica_manager.logs().fail(&error);
-        // Before the first request, which could come before the failure is handled.
+        // Go offline now, because the first request could arrive before the failure handler has run.
         replica_manager.go_offline();
     }
     let fetch_memory = ClientMemory::new(config.fetch_memory);

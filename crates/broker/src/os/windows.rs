@@ -13,7 +13,7 @@ pub(crate) const fn backlog(length: i32) -> i32 {
     -length
 }
 
-/// A directory inherits the rights of its parent.
+/// Does nothing on Windows, where a directory inherits the permissions of its parent.
 pub(crate) fn restrict_to_owner(_dir: &Path) -> io::Result<()> {
     Ok(())
 }

@@ -215,8 +215,7 @@ impl ReplicaManager {
     /// Returns a partition of the topic with this id. The name may belong to a newer topic since the caller looked it up.
     ///
     /// # Errors
-    /// Like [`partition`](Self::partition); UNKNOWN_TOPIC_ID if the partition belongs to another topic with this
-    /// name.
+    /// Like [`partition`](Self::partition), and UNKNOWN_TOPIC_ID if the partition belongs to another topic with this name.
     pub(crate) fn partition_of(
         &self,
         topic: &str,
@@ -285,7 +284,7 @@ impl ReplicaManager {
         }
         self.topics.store(Arc::new(next));
         for LeaderAndIsrTopic { name, .. } in to_change() {
-            // A change in the meantime did not find the new partitions.
+            // If the settings changed in the meantime, that change missed the new partitions, so apply it now.
             if configs.log_config(&self.log_defaults, self.node_id, name) != self.log_config(name) {
                 self.topic_configs_changed(name);
             }
@@ -293,7 +292,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens or creates the logs of all partitions that are not served yet. One call for all: a sync takes longer than creating many logs.
+    /// Opens or creates the logs of all partitions that are not served yet. They are opened in one call, because a single sync takes longer
+    /// than creating many logs.
     fn open_logs(&self, topics: &[LeaderAndIsrTopic], served: &HostedTopics) -> OpenedLogs {
         if self.is_offline() {
             return OpenedLogs::new();

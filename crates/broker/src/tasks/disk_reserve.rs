@@ -8,7 +8,8 @@ use milena_storage::fs::SharedFileSystem;
 use tokio::sync::Notify;
 
 const RESERVE_FILE: &str = ".reserve";
-/// Enough for the state of 20,000 partitions and the checkpoints of their logs, while the old files still exist.
+/// The size of the reserve. It is enough for the state of 20,000 partitions and the checkpoints of their logs, while the old files still
+/// exist.
 const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
 
 /// A preallocated file in a data directory. A broker must write files to delete a topic or to start. Without this reserve, a full disk

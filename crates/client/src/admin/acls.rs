@@ -14,8 +14,8 @@ use super::{AdminRequest, PerItem};
 use crate::error::{Error, Result};
 
 impl Admin {
-    /// Creates ACLs. One that exists already is no error. An embedded cluster applies them before it answers; on an Apache Kafka each broker
-    /// learns of them a little later.
+    /// Creates ACLs. An ACL that already exists is not an error. An embedded cluster applies them before it answers; on Apache Kafka, each
+    /// broker learns of them a little later.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {

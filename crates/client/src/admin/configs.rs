@@ -164,7 +164,7 @@ pub struct ConfigEntry {
     pub is_sensitive: bool,
     /// The broker's description, after [`AdminRequest::include_documentation`].
     pub documentation: Option<String>,
-    /// All places that set it. The first one counts; if it is deleted, the next one does.
+    /// All sources that set this value, in order of precedence. If the first one is deleted, the next one applies.
     pub synonyms: Vec<ConfigSynonym>,
 }
 

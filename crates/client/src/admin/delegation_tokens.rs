@@ -1,4 +1,5 @@
-//! The calls for delegation tokens (KIP-48). Brokers answer them only after a login without a token.
+//! The calls for delegation tokens (KIP-48). Brokers accept them only from a client that has authenticated with something other than a
+//! delegation token.
 
 use std::time::Duration;
 

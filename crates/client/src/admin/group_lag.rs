@@ -35,7 +35,7 @@ pub struct GroupLag {
     pub offsets_error: Option<Error>,
 }
 
-/// The place of a group in a partition.
+/// The position and lag of a group in one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PartitionLag {
@@ -49,7 +49,7 @@ pub struct PartitionLag {
     pub share_lag: Option<i64>,
     /// The members that have the partition, as indexes of [`GroupDescription::members`]. Only a share group has several.
     pub owners: Vec<usize>,
-    /// Whether the group's members read other topics, but not this one. Such a partition counts in no sum.
+    /// Whether the group's members read other topics, but not this one. Such a partition is not included in any total.
     ///
     /// It is `false` while the assignment is unknown: without members, and during the rebalance of a classic group.
     pub is_topic_left: bool,
@@ -195,7 +195,7 @@ struct LogRange {
 }
 
 impl Admin {
-    /// Returns the members, offsets and lag of consumer groups and share groups. Others have the error GROUP_ID_NOT_FOUND.
+    /// Returns the members, offsets and lag of consumer groups and share groups. Groups of other types have the error GROUP_ID_NOT_FOUND.
     ///
     /// The groups share several rounds of requests. The timeout applies to each round, but end offsets get at most 15 s, so that a dead
     /// leader does not hide the lag of the other partitions for long.
@@ -221,8 +221,8 @@ impl Admin {
             let wanted = groups.iter().flat_map(|(_, group)| group).flat_map(|group| group.partitions.keys());
             let wanted: BTreeSet<_> = wanted.cloned().collect();
             let mut end_errors = Vec::new();
-            // Members and commits are worth showing also without the ends.
-            // The ends are read after the commits. Otherwise a new commit could seem to be beyond an old end.
+            // Members and committed offsets are worth showing even if the end offsets are unavailable. The end offsets are read after the
+            // commits. Otherwise a new commit could seem to be beyond an old end.
             let ends = log_ranges(&call, &wanted, &mut end_errors).await;
             let ends = ends.map_err(|error| end_errors.push(error)).unwrap_or_default();
             Ok(LagReport { groups: groups.map(|group| group.with_ends(&ends)), end_errors })

@@ -37,7 +37,8 @@ impl GroupDescription {
 }
 
 impl Admin {
-    /// Returns the members and offsets of groups that may be consumer groups or share groups. Others have the error GROUP_ID_NOT_FOUND.
+    /// Returns the members and offsets of groups that may be consumer groups or share groups. Groups of other types have the error
+    /// GROUP_ID_NOT_FOUND.
     ///
     /// Share groups need a second round of requests. The timeout applies to each round.
     pub fn describe_group_progress<T: AsRef<str>>(

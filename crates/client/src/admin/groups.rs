@@ -274,7 +274,8 @@ impl Admin {
 
 async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
     let mut described = call.send_items(calls::describe_groups(groups)).await?;
-    // Each type has its own request. Both miss a group that changes its type between them, as its first KIP-848 member joins.
+    // Each type has its own request. Both miss a group that changes its type between them, which happens when its first KIP-848 member
+    // joins.
     let is_missed = |result: &Result<_>| {
         result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND))
     };

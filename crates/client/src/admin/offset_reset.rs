@@ -31,7 +31,7 @@ pub enum ResetTarget {
 pub struct OffsetResetPlan {
     /// The name of the group.
     pub group_id: String,
-    /// Whether it is a share group. False for a group that does not exist: set it to create a share group.
+    /// Whether it is a share group. False for a group that does not exist. Set it to `true` to create a share group.
     pub is_share_group: bool,
     /// The new offsets, sorted by partition.
     pub changes: Vec<OffsetChange>,

@@ -24,7 +24,7 @@ pub struct QuorumInfo {
     pub leader_epoch: i32,
     /// The end of the committed records.
     pub high_watermark: i64,
-    /// The nodes that elect the leader, with the leader.
+    /// The nodes that elect the leader, including the leader itself.
     pub voters: Vec<QuorumReplica>,
     /// The nodes that only read the log.
     pub observers: Vec<QuorumReplica>,

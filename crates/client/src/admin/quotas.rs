@@ -19,7 +19,7 @@ const MATCH_DEFAULT: i8 = 1;
 
 /// The clients that have a quota: a user, a client id, both together, or an IP address.
 ///
-/// The name `None` is the default: it gives each name without a quota of its own this quota.
+/// The name `None` selects the default quota, which applies to every user, client id or address without a quota of its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaEntity(BTreeMap<String, Option<String>>);
 

@@ -84,7 +84,7 @@ impl Admin {
 
     /// Starts to move partitions to these brokers, the preferred leader first. `None` cancels a reassignment.
     ///
-    /// The call does not wait for the copies: see [`list_partition_reassignments`](Self::list_partition_reassignments).
+    /// The call does not wait for the data to be copied: see [`list_partition_reassignments`](Self::list_partition_reassignments).
     pub fn alter_partition_reassignments(
         &self,
         targets: impl IntoIterator<Item = (TopicPartition, Option<Vec<NodeId>>)>,

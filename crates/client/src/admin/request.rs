@@ -204,7 +204,8 @@ impl<T, O> AdminRequest<T, O> {
 pub struct CreateTopicsOptions;
 
 impl<T> AdminRequest<T, CreateTopicsOptions> {
-    /// Whether the controller only checks the request. The topic ids in its response are not those of a later creation.
+    /// Whether the controller only checks the request. The topic ids in its response will differ from the ids that the topics get when they
+    /// are really created.
     pub fn validate_only(mut self, validate_only: bool) -> Self {
         self.options.validate_only = validate_only;
         self

@@ -59,7 +59,7 @@ impl NewTopic {
         self
     }
 
-    /// The brokers that hold each partition, the preferred leader first: in place of the numbers of partitions and replicas.
+    /// The brokers that hold each partition, the preferred leader first. This replaces the partition count and the replication factor.
     #[must_use]
     pub fn assignments(mut self, brokers: Vec<Vec<i32>>) -> Self {
         self.assignments = brokers;
@@ -186,7 +186,7 @@ fn described_partition(partition: DescribeTopicPartitionsResponsePartition) -> P
 }
 
 impl Admin {
-    /// Creates a topic. On an Apache Kafka each broker learns of it a little later: see [`AdminRequest::wait_for_leaders`].
+    /// Creates a topic. On Apache Kafka, each broker learns of it a little later: see [`AdminRequest::wait_for_leaders`].
     pub fn create_topic(&self, topic: NewTopic) -> AdminRequest<CreatedTopic, CreateTopicsOptions> {
         self.create_topics([topic]).and_then(PerItem::one)
     }
@@ -402,7 +402,8 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
         },
     );
     let checked = call.send_items(checks.skip_unreachable_brokers()).await?;
-    // A broker that cannot be reached gives this client no old metadata. But one broker must have confirmed the leaders.
+    // Unreachable brokers can be skipped, because they cannot give this client stale metadata. But at least one broker must have confirmed
+    // the leaders.
     let is_confirmed = checked.iter().any(|(_, result)| result.is_ok());
     let mut errors = checked.into_iter().filter_map(|(_, result)| result.err());
     errors.find(|error| !is_confirmed || error.kind() == ErrorKind::Timeout).map_or(Ok(()), Err)

@@ -15,7 +15,7 @@ use super::report::{Endpoint, FailureKind, FindingCode, Severity, SkippedCheck, 
 
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
-/// A certificate ends soon within this time, or within the last quarter of a short life.
+/// A certificate is reported if it expires within this time. For a short-lived certificate, only the last quarter of its lifetime counts.
 const CERTIFICATE_NOTICE: Duration = Duration::from_secs(30 * DAY);
 
 /// The advertised addresses, with the brokers that have them.
@@ -490,7 +490,7 @@ impl<'a> Diagnosis<'a> {
                     lacks(Severity::Fault, "Read");
                     lacks(Severity::Fault, "Write");
                 }
-                // With a group, the user has said that the topic is read.
+                // If the user has also named a group, the topic is meant to be read.
                 Some(Ok(TopicAccess::Visible { can_read: false, .. })) => {
                     lacks(if setup.groups.is_empty() { Severity::Advice } else { Severity::Fault }, "Read");
                 }

@@ -14,7 +14,7 @@ pub(super) struct Symptom {
     pub(super) severity: Severity,
     pub(super) code: FindingCode,
     pub(super) scope: Scope,
-    /// The address or partition. With `code`, it identifies the symptom in a second round.
+    /// The address or partition. With `code`, it identifies the symptom when the cluster is probed a second time.
     pub(super) item: String,
     /// Added to the item in the summary.
     pub(super) detail: String,

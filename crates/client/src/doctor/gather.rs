@@ -20,7 +20,8 @@ use crate::machine::Machine;
 use crate::security::Security;
 use crate::transport::{Connector, TcpConnector};
 
-/// The limit for the names, and for the connections, of one round. A name needs a thread, and a connection a descriptor.
+/// The maximum number of host names, and of connections, in one pass over the cluster (a `Look`). Each name needs a thread, and each
+/// connection a file descriptor.
 pub(super) const ADDRESSES_MAX: usize = 400;
 
 /// The names and sockets of the machine. Tests replace them.

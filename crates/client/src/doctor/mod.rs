@@ -53,7 +53,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Checks each address of a cluster, the metadata of each broker, the partitions, the certificates and the user's rights.
 ///
-/// It changes nothing, and needs no rights beyond a client's. A check that lacks its right is listed in [`Report::skipped`].
+/// It changes nothing, and needs only a client's permissions. A check that lacks a permission is listed in [`Report::skipped`].
 #[derive(Clone, Debug)]
 pub struct Doctor {
     settings: Settings<AdminConfig>,
@@ -97,7 +97,8 @@ impl Doctor {
         self
     }
 
-    /// The limit for a run (10 s). An address is silent after 40 % of it. The timeouts in the client's settings do not apply.
+    /// The time limit for a run, 10 s by default. An address counts as silent if it does not respond within 40 % of this time. The timeouts
+    /// in the client's settings do not apply.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout.min(TIMEOUT_MAX);
@@ -106,8 +107,8 @@ impl Doctor {
 
     /// Runs all checks, on a thread of their own. Dropping the future ends them.
     ///
-    /// A sound cluster takes a few round trips. A fault that may pass, such as a missing leader, is checked again after 2 s.
-    /// Each run asks each broker for the metadata of all topics, so do not run it every second.
+    /// Checking a healthy cluster takes a few round trips. A fault that may be transient, such as a missing leader, is checked again after
+    /// 2 s. Each run asks each broker for the metadata of all topics, so do not run it every second.
     ///
     /// # Errors
     /// A setting is invalid, or the system cannot start a thread. A cluster that cannot be reached is a finding, not an error.

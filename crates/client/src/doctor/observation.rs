@@ -87,12 +87,13 @@ impl Visit {
         }
     }
 
-    /// Whether the time was over before a result.
+    /// Whether the time limit was reached before there was a result.
     pub(super) fn is_unfinished(&self) -> bool {
         self.view.is_none() && self.failure.is_none()
     }
 
-    /// Whether the failure needs no second round. A silence has lasted already, and a second wrong password could lock the account.
+    /// Whether the failure needs no confirmation. A silence has already lasted for a while, and a second attempt with a wrong password
+    /// could lock the account.
     pub(super) fn has_final_failure(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind != FailureKind::Refused)
     }

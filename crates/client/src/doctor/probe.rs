@@ -32,7 +32,7 @@ use crate::transport::{ChannelBuilder, Connector};
 
 /// The id of the only address of a bootstrap cluster.
 const NODE: NodeId = -1;
-/// A client connects again to use an older ApiVersions, and to ask whether a login is required.
+/// The maximum number of reconnects. A client may reconnect to use an older ApiVersions, and to ask whether a login is required.
 const RECONNECTS_MAX: u8 = 2;
 const EVENT_QUEUE: usize = 16;
 /// How often a probe yields before it reports a silence, so that its connection can read. The thread may have been busy.
@@ -169,7 +169,7 @@ impl StepLog {
         }
     }
 
-    /// A step can fail after its end: in TLS 1.3, a broker refuses a client certificate after the handshake.
+    /// Marks a step as failed, even if it had already completed. In TLS 1.3, a broker refuses a client certificate after the handshake.
     fn fail(&mut self, failure: StepFailure) -> ProbeError {
         self.done.retain(|done| done.kind < failure.step);
         ProbeError::Failed(failure)

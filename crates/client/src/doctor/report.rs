@@ -75,7 +75,7 @@ pub struct Endpoint {
     pub is_bootstrap: bool,
     /// The brokers that have the address in the metadata.
     pub advertised_by: Vec<i32>,
-    /// The steps that have succeeded, in order. If the time was over, the list ends early without a failure.
+    /// The steps that have succeeded, in order. If the time limit was reached, the list ends early without a failure.
     pub steps: Vec<Step>,
     /// The step that has failed.
     pub failure: Option<StepFailure>,
@@ -188,7 +188,7 @@ named_enum! {
         BrokerSilent = "broker_silent",
         /// An address accepts connections, and closes them.
         ConnectionClosed = "connection_closed",
-        /// Another program than a broker listens at an address.
+        /// A program other than a broker listens at an address.
         NotABroker = "not_a_broker",
         /// The listener has another security.protocol than the client.
         WrongSecurityProtocol = "wrong_security_protocol",
@@ -214,7 +214,7 @@ named_enum! {
         TopicMissing = "topic_missing",
         /// The user lacks a right on a named topic or group.
         MissingRight = "missing_right",
-        /// The certificate of a broker or of the client ends soon.
+        /// The certificate of a broker or of the client expires soon.
         CertificateEndsSoon = "certificate_ends_soon",
         /// Partitions stop accepting records if one more replica fails.
         NoSpareReplica = "no_spare_replica",

@@ -18,7 +18,8 @@ const BROKER_RESOURCE: i8 = 4;
 const API_VERSIONS_WITH_IDENTITY: i16 = 5;
 const METADATA_WITH_RIGHTS: i16 = 8;
 const METADATA_WITHOUT_CREATION: i16 = 4;
-/// The newest Fetch of Kafka 3.7, which has brought KAFKA-15583.
+/// The newest Fetch version of Kafka 3.7, by which we recognise that release. Since 3.7, min.insync.replicas is capped at the replication
+/// factor (KAFKA-15583).
 const FETCH_OF_KAFKA_3_7: i16 = 16;
 
 /// Returns whether the peer is the broker `id`. `None` if it does not tell.

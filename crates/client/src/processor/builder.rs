@@ -25,7 +25,7 @@ const RETRY: Backoff = Backoff::exponential(Duration::from_millis(100));
 const WAITING_PER_HANDLER: usize = 10;
 const WAITING_RECORDS_MIN: usize = 1_000;
 const WAITING_BYTES: usize = 16 << 20;
-/// With the next two, a shutdown fits into the 30 s that Kubernetes gives it.
+/// The default drain timeout. Together with the next two timeouts, it fits into the 30 s that Kubernetes allows for a shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -109,9 +109,11 @@ impl Processor {
         self
     }
 
-    /// Sets the attempts for a record (5, with pauses from 100 ms on). Later records of its key wait meanwhile.
+    /// Sets how often a record is tried. The default is 5 attempts, with a backoff that starts at 100 ms. Later records with the same key
+    /// wait meanwhile.
     ///
-    /// The failure of a [`dependency`](crate::dependency()) uses no attempt. It has these pauses up to 2 s, and the circuit breaker limits its retries.
+    /// The failure of a [`dependency`](crate::dependency()) does not count as an attempt. It uses the same backoff, capped at 2 s, and the
+    /// circuit breaker limits its retries.
     pub fn retry(mut self, backoff: Backoff) -> Self {
         self.retry = backoff;
         self
@@ -119,9 +121,10 @@ impl Processor {
 
     /// Drops the future of a handler after this time, and counts that as a failed attempt. By default there is no limit.
     ///
-    /// Only the handler's own time can use an attempt. Its waits for a [`dependency`](crate::dependency()) or a schema registry have a
-    /// second clock with the same limit, after which it is retried without using one. In a retry, each answer resets that clock. Both clocks
-    /// stop while the handler waits for a [`Producer`], which has its own timeouts, and while other handlers block the thread.
+    /// Only a timeout in the handler's own work counts as an attempt. Time spent waiting for a [`dependency`](crate::dependency()) or a
+    /// schema registry is measured by a second clock with the same limit. When that clock runs out, the record is retried without using up
+    /// an attempt. During a retry, each answer from the dependency resets the second clock. Both clocks stop while the handler waits for a
+    /// [`Producer`], which has its own timeouts, and while other handlers block the thread.
     ///
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
@@ -129,11 +132,11 @@ impl Processor {
         self
     }
 
-    /// Writes records that have used their attempts to this topic. Without one, such a record ends the run.
+    /// Writes records whose retries are exhausted to this topic. Without a dead-letter topic, such a record ends the run.
     ///
     /// A dead letter has the key, value and headers of its record, a new timestamp, and the headers `__dlq.errors.topic`, `.partition`,
-    /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. While it cannot be written, its key waits.
-    /// The producer's `max.request.size` does not apply to it, but the topic's `max.message.bytes` does.
+    /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. While it cannot be written, later records
+    /// with the same key wait. The producer's `max.request.size` does not apply to it, but the topic's `max.message.bytes` does.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
         self.dead_letters =
             Some(DeadLetterTopic { producer: producer.without_record_size_limit(), name: topic.into() });
@@ -155,8 +158,9 @@ impl Processor {
         self
     }
 
-    /// Sets how long a rebalance or a shutdown waits for the records up to the highest one that has started (10 s). Then their handlers
-    /// are dropped. The time can be at most a third of max.poll.interval.ms, which is the rebalance timeout.
+    /// Sets how long a rebalance or a shutdown waits for work in progress (10 s by default). That includes every record up to the highest
+    /// offset that has started. Then their handlers are dropped. The time can be at most a third of max.poll.interval.ms, which is the
+    /// rebalance timeout.
     ///
     /// So that a drain ends in time, a partition pauses while the waiting records of one key would take more than a third of this
     /// time. With slow handlers and frequent keys, a longer timeout therefore allows more concurrency.
@@ -197,8 +201,8 @@ impl Processor {
     /// # Errors
     /// After each error, the processor first shuts down as usual.
     ///
-    /// - A record has used its attempts, and there is no dead-letter topic, or that has refused it for good. [`Error::topic`],
-    ///   [`Error::partition`] and [`Error::offset`] name the record. The next run begins with it.
+    /// - A record's retries are exhausted, and the dead-letter topic is not configured or has permanently rejected the record.
+    ///   [`Error::topic`], [`Error::partition`] and [`Error::offset`] name the record. The next run begins with it.
     /// - An error of [`GroupConsumer::poll`], or of a commit that no retry can help.
     /// - [`ErrorKind::Timeout`](crate::ErrorKind::Timeout): the coordinator has not confirmed the last commit.
     /// - [`ErrorKind::Config`](crate::ErrorKind::Config): a setting is invalid, or the consumer has a rebalance listener.

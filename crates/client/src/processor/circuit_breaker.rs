@@ -14,13 +14,14 @@ use milena_core::time::Instant;
 
 use super::handler::HandlerError;
 
-/// After this many outages without a success between them, failing partitions get only probes.
+/// After this many consecutive calls have failed because a dependency is down, failing partitions get only occasional trial calls, called
+/// probes.
 const OUTAGES_IN_A_ROW: u32 = 20;
-/// The same while only some tenants seem to be down. It is the default bound on the records of a partition.
+/// Like `OUTAGES_IN_A_ROW`, but for when only some tenants seem to be down. It equals the default limit of waiting records per partition.
 const OUTAGES_IN_A_ROW_OF_TENANT: u32 = 1_000;
 /// The breaker does not open within this time after a success.
 const RECENT_SUCCESS: Duration = Duration::from_secs(2);
-/// A probe does not wait for the result of the previous one, which may hang.
+/// The time between two probes. A probe does not wait for the result of the previous one, which may hang.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// While the breaker is closed, this is the interval between the retries after an outage, for all records together.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

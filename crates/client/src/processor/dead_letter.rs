@@ -1,4 +1,4 @@
-//! [`DeadLetter`]: a record that has used its attempts, with the headers of Kafka's dead letters (KIP-1191).
+//! [`DeadLetter`]: a record whose retries are exhausted, with the headers of Kafka's dead letters (KIP-1191).
 
 use std::sync::Arc;
 

@@ -14,9 +14,9 @@ use crate::error::{BoxError, Error, ErrorKind};
 
 /// Why a handler has failed, and whether a retry can help.
 ///
-/// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). The error
-/// of a [`dependency`](crate::dependency()) or of a schema registry that is down uses no attempt, even if you call it permanent. Nor does an
-/// [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent.
+/// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). The error of a
+/// [`dependency`](crate::dependency()) or of a schema registry that is down does not use up an attempt, even if you call it permanent. Nor
+/// does an [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent.
 ///
 /// ```
 /// use milena::ConsumerRecord;

@@ -3,9 +3,10 @@
 //! A handler has two clocks, and is dropped when one of them reaches the `handler_timeout`. One runs during its own work, and only that
 //! one uses an attempt. The other runs during its calls to dependencies.
 //!
-//! Suppose that the timeout is 1 s, and a record needs five calls of 300 ms. The first try is dropped after 1 s, because first tries can
-//! have all slots. If the retries were dropped too, the record would never finish, so in a retry each answer resets the dependency's clock.
-//! A bad record that loops over healthy calls looks the same at first. Only the number of its calls gives it away: see [`ANSWERS_MAX`].
+//! Suppose that the timeout is 1 s, and a record needs five calls of 300 ms. The first try is dropped after 1 s, because hanging first
+//! tries could otherwise occupy all handler slots. If the retries were dropped too, the record would never finish, so in a retry each
+//! answer resets the dependency's clock. A bad record that loops over healthy calls looks the same at first. Only the number of its calls
+//! gives it away: see [`ANSWERS_MAX`].
 //!
 //! Two kinds of time do not count at all:
 //!
@@ -13,7 +14,7 @@
 //!   add one more copy. The producer ends the wait itself, after `max.block.ms` or `delivery.timeout.ms`.
 //! - The time in which other handlers block the thread. If 100 handlers block it for 20 ms each, each `await` of each of them takes 2 s.
 //!   Every poll counts, because 1,000 polls of 100 µs are as bad as five of 20 ms. A thread that is always busy would then never time a
-//!   handler out, so this excuse ends when the processor has made so many turns that it cannot have overlooked the handler.
+//!   handler out, so this allowance ends once the processor has made so many turns that it cannot have overlooked the handler.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -25,12 +26,13 @@ use crate::dependency::{CallEnd, WaitCause};
 /// After this many answers, a handler is taken to be in a loop, and its further answered calls count as its own work. The number is high,
 /// because a slow database could turn a good record that needs more calls into a dead letter.
 const ANSWERS_MAX: u32 = 1_000;
-/// A shorter poll is ordinary work, and no reason for a warning.
+/// A poll that takes this long counts as blocking the thread. A shorter one is ordinary work, and causes no warning.
 const BLOCKING_POLL: Duration = Duration::from_micros(50);
-/// Each turn polls the handler that was woken first, so one turn for each slot reaches all of them. The rest is for a handler that waits
-/// for the others in another way, for example for their lock.
+/// How many turns per handler slot may pass before a busy thread no longer explains a handler's silence. Handlers are polled in the order
+/// in which they were woken, so one turn per slot reaches all of them. The extra turns allow for a handler that waits for other handlers,
+/// for example for a lock.
 const SILENT_TURNS_PER_SLOT: u64 = 10;
-/// An executor may run many turns before it looks at its timers and sockets: tokio runs 61.
+/// The minimum number of such turns. An executor may run many turns before it looks at its timers and sockets: tokio runs 61.
 const SILENT_TURNS_MIN: u64 = 500;
 /// A warning is logged if handlers block the thread for half of this time.
 const WARNING_WINDOW: Duration = Duration::from_secs(1);
@@ -43,7 +45,7 @@ const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
 pub(super) struct BlockedTime {
     total: Duration,
     turns: u64,
-    /// A handler that is not woken in this many turns does not wait for the thread.
+    /// A handler that is not woken in this many turns is stuck for some reason other than the busy thread.
     silent_turns_max: u64,
     in_window: Duration,
     window_ends_at: Instant,

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 
 static NEXT_TRACKER_ID: AtomicU64 = AtomicU64::new(0);
 
-/// Reads a partition whose records are finished in any order. No commit passes an unfinished record, also no auto-commit.
+/// Reads a partition whose records are finished in any order. No commit, including an auto-commit, moves past an unfinished record.
 ///
 /// It is for programs that cannot use a [`Processor`](super::Processor), for example because they write records in batches.
 ///

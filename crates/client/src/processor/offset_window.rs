@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, Cursor, HandledPosition};
 use crate::error::Result;
 
-/// The number of records that have entered a window before a record.
+/// The index of a record in its window, counted from the first record that ever entered it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place(u64);
 
@@ -52,7 +52,8 @@ impl<T> OffsetWindow<T> {
     /// Takes the next poll of the partition. All records of the previous one must have entered the window.
     pub(super) fn set_polled(&mut self, records: ConsumerRecords) {
         debug_assert!(self.polled.is_none(), "the rest of a poll would be skipped");
-        // After a seek back, a truncation or a reset, the same offsets come again. The old records must not commit them.
+        // After a seek back, a truncation or a reset, the same offsets are delivered again. Finishing the old records must not commit those
+        // offsets.
         if records.from < self.polled_until {
             for position in self.entries.iter_mut().map(|entry| &mut entry.position) {
                 position.take_if(|position| position.offset > records.from);

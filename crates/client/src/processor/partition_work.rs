@@ -18,11 +18,12 @@ use crate::error::Result;
 const COPY_AGE: Duration = Duration::from_millis(100);
 /// The time that a handler is expected to take until the first ones of its partition have succeeded.
 const INITIAL_HANDLER_TIME: Duration = Duration::from_secs(1);
-/// The least time that is expected for a key until its first handler has succeeded, because it may be slower than all others. With the
-/// defaults, 34 of its records can enter. A longer time would cost much concurrency if each key's records come in a burst.
+/// The minimum handler time that we assume for a key until its first handler has succeeded, because that key may be slower than all others.
+/// With the defaults, 34 of its records can enter. A longer time would cost much concurrency if each key's records come in a burst.
 const INITIAL_LANE_TIME: Duration = Duration::from_millis(100);
 
-/// The records that run one after the other. Keys with the same hash share a lane, which only costs concurrency.
+/// Identifies a lane: a series of records that must run one after the other. Keys with the same hash share a lane, which only costs
+/// concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct LaneId(u64);
 
@@ -34,7 +35,7 @@ pub(super) struct Job {
     pub(super) failures: u32,
     /// The calls that have failed because a dependency was down. They use no attempts.
     pub(super) outages: u32,
-    /// Set when the record has used its attempts.
+    /// Set when the record has exhausted its retries.
     pub(super) dead_letter: Option<Box<PendingDeadLetter>>,
     lane: Option<LaneId>,
     /// The next record of the lane.
@@ -57,12 +58,13 @@ pub(super) enum WorkPhase {
         limit: Place,
         deadline: Instant,
     },
-    /// The work has ended. The last commit is sent at `send_at`, which is never while it is in flight.
+    /// The work has ended. The last commit is sent at `send_at`, which is in the far future while a commit is in flight.
     Committing {
         send_at: Instant,
         deadline: Instant,
     },
-    /// The reader is dropped when the partition is revoked, or when the run ends. Before that, it would come back.
+    /// The reader is dropped when the partition is revoked, or when the run ends. If it were dropped earlier, the partition would get a new
+    /// reader.
     Done,
 }
 

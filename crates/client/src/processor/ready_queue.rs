@@ -211,7 +211,8 @@ impl ReadyQueue {
         let turns = &mut self.turns[call.kind as usize];
         let reader = turns.remove(call.position)?;
         let partition = &mut self.partitions[reader.0];
-        // A drain must finish all records before one that has started. So a short outage, which does not open the breaker, skips none.
+        // A drain must finish all records before one that has started. So probes jump ahead in the queue only while the breaker is open,
+        // and a short outage keeps the order.
         let place = if breaker == BreakerState::Open && call.kind == CallKind::First {
             partition.take_sample()?
         } else {

@@ -29,7 +29,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Without a pause, a failing handler would use a whole processor.
+    /// Without a pause, a failing handler would use a whole CPU core.
     const PAUSE_MIN: Duration = Duration::from_millis(1);
     /// Keeps the arithmetic of pauses in its range.
     const PAUSE_MAX: Duration = Duration::from_hours(24 * 365);
@@ -86,7 +86,7 @@ pub(super) struct Rules {
     pub(super) waiting_limit: WaitingLimit,
     pub(super) dead_letter_topic: Option<Arc<str>>,
     pub(super) drain_timeout: Duration,
-    /// How long a drained partition waits for its commit, and how long if a rebalance waits for that.
+    /// How long a drained partition waits for its commit, normally and during a rebalance.
     pub(super) commit_timeout: Duration,
     pub(super) revoked_commit_timeout: Duration,
     /// None if the consumer commits automatically.

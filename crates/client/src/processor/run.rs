@@ -18,7 +18,8 @@ use super::task_pool::{TaskPool, WakeQueue};
 use crate::consumer::group::{GroupControl, PartitionReader, Partitions};
 use crate::error::Result;
 
-/// A turn polls woken tasks, and then starts new ones. Each half has these limits, so that neither hides the other, or a revocation.
+/// A turn polls woken tasks, and then starts new ones. Each of the two phases is limited, so that it cannot starve the other or delay a
+/// revocation.
 const POLLS_MAX: usize = 120;
 const POLL_TIME_MAX: Duration = Duration::from_millis(5);
 

@@ -71,7 +71,8 @@ pub(super) enum Action {
 #[derive(Debug)]
 struct JobQueues {
     ready: ReadyQueue,
-    /// They do not count for the concurrency. Otherwise a dead-letter topic without a leader would stop all keys.
+    /// The dead letters to write. They do not count against the concurrency limit. Otherwise a dead-letter topic without a leader would
+    /// stop all keys.
     dead_letters: VecDeque<JobId>,
     /// Records in the backoff before a retry, with its end.
     delayed: BinaryHeap<Reverse<(Instant, JobId, TaskKind)>>,
@@ -133,7 +134,7 @@ impl CommitFailure {
             (ErrorKind::UnknownTopic | ErrorKind::Closed, _) | (ErrorKind::CommitFailed, None) => {
                 Self::PartitionGone
             }
-            // These may concern only an earlier membership. If not, the member loses its partitions, or its poll fails.
+            // These errors may concern only an earlier membership. If not, the member loses its partitions, or its poll fails.
             (ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed | ErrorKind::Fenced, _)
             | (_, Some(ErrorCode::GROUP_ID_NOT_FOUND)) => Self::Temporary,
             _ if error.is_retriable() => Self::Temporary,
@@ -207,7 +208,8 @@ impl Scheduler {
 
     pub(super) fn add_records(&mut self, reader: ReaderId, records: ConsumerRecords, now: Instant) {
         let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
-        // The group may have no offset yet. After a crash, auto.offset.reset=latest would then skip these records.
+        // Commit immediately at the partition's first poll. The group may have no offset yet. After a crash, auto.offset.reset=latest would
+        // otherwise skip these records.
         if work.window.end() == Place::default() {
             self.commits.due_at = now;
         }
@@ -402,7 +404,8 @@ impl Scheduler {
                 return self.handle_outage(job, &error, now);
             }
             TaskOutcome::Handled(Err(error)) => {
-                // The record has got past its outage. A bad record that has met none proves nothing: it may fail before it makes a call.
+                // This record hit an outage earlier and has now got past it, so the dependency is back. The failure of any other record
+                // proves nothing, because it may fail before it makes a call.
                 if kind == TaskKind::Handler(CallKind::AfterOutage) {
                     self.breaker.note_success(true, now);
                     self.queues.ready.set_failing(job.reader, false);
@@ -579,7 +582,8 @@ impl Scheduler {
         }
     }
 
-    /// The store comes first: the poll may show that the partition has gone back, and the position would then pass its records.
+    /// Stores the finished position, and then polls. The order matters: the poll may reveal that the partition has moved backwards, and
+    /// storing the old position afterwards would skip the new records.
     fn store_and_poll(&mut self, reader: ReaderId) {
         let Some((_, work)) = self.partitions.get_mut(reader.0) else { return };
         self.actions.extend(work.window.take_advance().map(|position| Action::Store(reader, position)));

@@ -39,7 +39,7 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
-    /// How many replicas must have a record before it is acknowledged (acks; all in-sync replicas). Fewer turn idempotence off.
+    /// How many replicas must have a record before it is acknowledged (acks; all in-sync replicas). Any other value turns idempotence off.
     #[must_use]
     pub fn acks(mut self, acks: Acks) -> Self {
         self.settings.config.acks = acks;

@@ -84,7 +84,8 @@ impl TransactSession {
     /// If the previous batch is not committed, its records come again. Dropping this future loses no records.
     ///
     /// # Errors
-    /// Those of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call continues.
+    /// The errors of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call
+    /// continues.
     pub async fn next(&mut self) -> Result<Option<TransactBatch<'_>>> {
         self.consumer.as_ref().clock.process.check()?;
         let Some(polled) = self.poll_batches().await? else { return Ok(None) };
@@ -131,7 +132,7 @@ impl TransactSession {
     /// To skip a record that cannot be handled, drop its batch first, and then seek. That also skips the earlier records of its partition
     /// in that batch. The following `next` commits the new position.
     ///
-    /// Only the session commits offsets: a commit of the control fails with [`ErrorKind::Refused`], also in a rebalance listener.
+    /// Only the session commits offsets: a commit through the control fails with [`ErrorKind::Refused`], even in a rebalance listener.
     pub fn control(&self) -> GroupControl {
         self.consumer.control()
     }

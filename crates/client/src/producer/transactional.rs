@@ -136,7 +136,7 @@ impl TransactionalProducer {
     }
 
     /// Ends the prepared transaction, if there is one (KIP-939). Commits it if it is `decided`, which is the last value of
-    /// [`Transaction::prepare`] that the application has stored. Aborts any other. If this future is dropped, the same call continues.
+    /// [`Transaction::prepare`] that the application has stored. Aborts any other. If this future is dropped, call it again to continue.
     ///
     /// # Errors
     /// No transaction is prepared, and the producer was built without `keep_prepared`. Otherwise like [`Transaction::commit`].
@@ -312,8 +312,8 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Runs the first phase of a two-phase commit: waits for all records and offsets (KIP-939). The transaction then stays open, also
-    /// if it is dropped, until `commit`, `abort` or [`TransactionalProducer::complete`]. If this future is dropped, the same call continues.
+    /// Runs the first phase of a two-phase commit: waits for all records and offsets (KIP-939). The transaction then stays open, also if it
+    /// is dropped, until `commit`, `abort` or [`TransactionalProducer::complete`]. If this future is dropped, call it again to continue.
     ///
     /// # Errors
     /// transaction.two.phase.commit.enable is not set. Otherwise like [`commit`](Self::commit).

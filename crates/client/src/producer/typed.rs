@@ -32,7 +32,8 @@ pub trait Serializer<T: ?Sized>: Send + Sync {
 pub struct Serialized {
     /// The key or the value.
     pub bytes: Vec<u8>,
-    /// A header that describes the bytes. The record's own headers with this name described other bytes, and are removed.
+    /// A header that describes the bytes. Existing headers with this name are removed, because they described the record's previous
+    /// content.
     pub header_name: Option<&'static str>,
     /// The value of that header. Without one, no header is added.
     pub header_value: Option<Bytes>,
@@ -196,7 +197,8 @@ fn keep_buffers(parts: [Serialized; 2]) {
     }));
 }
 
-/// The text has that of the serializer's error already. So the source is only the mark for a processor.
+/// The error of a serializer. Its text already includes the serializer's message, so its source only tells a processor whether a dependency
+/// was down.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 struct SerializerError {

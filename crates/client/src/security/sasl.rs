@@ -15,7 +15,7 @@ use super::aws::{AwsCredentials, AwsCredentialsProvider};
 use super::token::{AnyProvider, Token, TokenProvider, provider_error};
 use super::{SecurityResult, unblock};
 
-/// Brokers can have different salts while a changed credential spreads.
+/// The number of cached SCRAM keys. Brokers can have different salts while a changed credential spreads.
 const CACHED_KEYS_MAX: usize = 8;
 
 /// How a client logs in. Passwords and tokens print as `[hidden]`.

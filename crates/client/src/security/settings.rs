@@ -36,7 +36,7 @@ pub(crate) struct SecuritySettings {
     pub(crate) tls: Option<Tls>,
     pub(crate) sasl: Option<Sasl>,
     values: SettingValues,
-    /// It can contain the region of an MSK cluster.
+    /// The value of bootstrap.servers, which can contain the region of an MSK cluster.
     bootstrap: String,
 }
 

@@ -131,7 +131,7 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// All that a configuration is made of. Contents are compared, because a replaced file can have the same size and time.
+/// The inputs of a TLS configuration. File contents are compared, because a replaced file can have the same size and modification time.
 #[derive(PartialEq)]
 struct TlsInputs {
     settings: SslSettings,

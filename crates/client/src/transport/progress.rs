@@ -14,7 +14,8 @@ use tokio::time::{Instant, Sleep, sleep};
 /// The time between two checks of a stream that has bytes to send.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A stream that reports when bytes leave it that had to wait. A write alone proves nothing: Linux accepts 4 MiB without sending them.
+/// A stream that reports when bytes that were waiting in the send buffer are transmitted. A write alone proves nothing: Linux accepts 4 MiB
+/// without sending them.
 ///
 /// It must be below TLS, which has its own buffer.
 pub(crate) struct ProgressReporter<'a, S> {

@@ -65,7 +65,8 @@ impl<C: Connector> ChannelBuilder<C> {
         }
     }
 
-    /// A listener without TLS closes the connection silently, but so does a broker that stops. Only the first is a final error.
+    /// Checks whether the listener answers a plaintext request. A listener without TLS closes the connection silently, but so does a broker
+    /// that stops. Only the first is a final error.
     ///
     /// This request contains no data of the client, and its connection is used for nothing else.
     async fn answers_without_tls(&self, host: &str, address: SocketAddr) -> io::Result<bool> {

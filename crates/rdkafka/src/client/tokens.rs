@@ -1,6 +1,7 @@
 //! [`TokenRequests`]: passes Milena's requests for OAUTHBEARER tokens to the context.
 //!
-//! A context may borrow, so Milena cannot own it. Each poll and each call that waits answers the requests instead.
+//! The application's context need not be `'static`, so Milena's driver cannot own it and call it directly. Instead, the driver queues its
+//! requests, and they are answered whenever the application polls or makes a blocking call.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -89,7 +90,7 @@ impl TokenProvider for ContextTokens {
         Ok(token.await??)
     }
 
-    /// An idle client answers at its next call. An earlier timeout would fail that call.
+    /// There is no timeout, because an idle application answers only at its next call. If the request had timed out, that call would fail.
     fn token_timeout(&self) -> Duration {
         crate::util::UNLIMITED
     }

@@ -49,7 +49,7 @@ pub fn explain(error: &io::Error) -> Option<SecurityError> {
             format!("the server's certificate is refused: {}", explain_certificate(error))
         }
         Error::AlertReceived(alert) => format!("the server {} (TLS alert {alert:?})", explain_alert(*alert)),
-        // rustls knows the schemes of all other keys that the client offers.
+        // The key must be RSA-PSS, because that is the only kind that the client offers and rustls cannot use with TLS 1.2.
         Error::PeerMisbehaved(PeerMisbehaved::SignedKxWithWrongAlgorithm) => format!(
             "the server's key does not fit TLS 1.2, probably because it is RSA-PSS: enable TLSv1.3 on both sides, or give the \
              server a key that is {SUPPORTED_KEYS}"
@@ -84,7 +84,7 @@ fn explain_alert(alert: AlertDescription) -> String {
 
     match alert {
         Alert::CertificateExpired => "reports that the client certificate has expired".to_owned(),
-        // The client sends no certificate of a CA that the server does not name, so a missing one may be a foreign one.
+        // The client withholds its certificate unless the server lists its CA. So "certificate required" can also mean "wrong CA".
         Alert::CertificateRequired
         | Alert::BadCertificate
         | Alert::CertificateUnknown

@@ -13,7 +13,7 @@ pub struct ProcessorPlan {
     pub order: Order,
     /// The most handlers at a time.
     pub concurrency: usize,
-    /// The calls for a record.
+    /// The maximum number of handler calls for a record.
     pub attempts: u32,
     /// The pause before each retry.
     pub pause: Duration,

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 /// The number `sign × 0.digits × 10^exponent`.
 pub(super) struct Decimal<'a> {
     sign: i8,
-    /// No zero at either end. It may contain the point.
+    /// The significant digits, without leading or trailing zeros. This is a slice of the input, so it may contain a decimal point to skip.
     digits: &'a str,
     exponent: i64,
 }

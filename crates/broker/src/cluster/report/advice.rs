@@ -81,7 +81,7 @@ const ADVICE: &[(AdviceKind, ClientLibrary, &str)] = &[
     (OffsetReset, Any, "Set auto.offset.reset=earliest."),
     (CommitAfterWork, Any, "Commit an offset only after the output of its record is acknowledged."),
     (CheckDeliveries, Any, "Check the result of each send, and commit only after it has succeeded."),
-    // Its consumer stops for good if the coordinator dies during a commit.
+    // The kafkajs consumer stops permanently if the coordinator dies during a commit.
     (Transactions, KafkaJs, NO_ADVICE),
     (Transactions, Any, "To write each result once, send it and commit its offset in one transaction."),
     (

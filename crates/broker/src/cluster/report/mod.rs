@@ -1,4 +1,4 @@
-//! [`Report`]: what the clients of a cluster lost, doubled or waited for.
+//! [`Report`]: the lost records, duplicates and stalls of a cluster's clients.
 //!
 //! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the `ReportInput`. All findings come from the pure
 //! function `derive_report`. A finding must never accuse a sound client, so each rule leaves out what the cluster cannot know.

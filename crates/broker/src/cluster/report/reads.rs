@@ -22,7 +22,7 @@ fn commits(facts: &ReportInput) -> impl Iterator<Item = (&JournalEvent, &SeenCom
     })
 }
 
-/// Finds committed data records that a commit has passed, and that no client was sent.
+/// Finds committed data records that lie before a group's committed offset, but were never sent to any client.
 pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
     let mut fetches = BTreeMap::<JournalPartition, Fetches<'_>>::new();
     for (event, fetch) in facts.fetches() {
@@ -201,7 +201,7 @@ pub(super) fn compare_keys(
         )
     };
     let mut findings = Vec::new();
-    // After an output has lost its start, a key may have been there.
+    // If the start of an output topic was deleted, a missing key may have been in the deleted part.
     let is_whole = facts.logs.values().all(|log| log.topic != output || log.offsets.start == 0);
     let missing: Vec<_> = inputs
         .iter()

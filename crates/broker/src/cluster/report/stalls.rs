@@ -51,7 +51,7 @@ impl Pause {
 
     fn overlaps_fault(&self, facts: &ReportInput) -> bool {
         facts.journal.faults.iter().any(|fault| {
-            // After its first success behind a fault, a client may need long for the backlog. That is work, and no stall.
+            // After its first success following a fault, a client may need a long time for its backlog. That is work, not a stall.
             fault.from <= self.at
                 && fault.to.is_none_or(|to| self.previous_at <= to && self.wanted_at <= to + MIN_STALL)
         })
@@ -113,7 +113,7 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
     let longest = |stalls: &[Stall]| stalls.iter().map(Stall::length).max().unwrap_or(0);
     let certain = stalls.iter().filter(|((_, measure), _)| *measure != WorkIndicator::Silence);
     let certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
-    // A program that reads nothing writes nothing. That is one stall.
+    // A program that reads nothing also writes nothing, so report the two as one stall.
     let reported = stalls
         .iter()
         .filter(|((_, measure), stalls)| *measure != WorkIndicator::Silence || longest(stalls) > certain * 2);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::scenario::PlayedScenario;
 use crate::faults::journal::ClientName;
 
-/// What the clients of a cluster lost, doubled or waited for. See [`EmbeddedCluster::report`](crate::EmbeddedCluster::report).
+/// The lost records, duplicates and stalls of a cluster's clients. See [`EmbeddedCluster::report`](crate::EmbeddedCluster::report).
 ///
 /// Times that end with `_ms` are milliseconds since the journal started.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +76,7 @@ pub struct Finding {
 pub enum FindingKind {
     /// Records that were acknowledged, or received with acks=0, and not kept.
     Lost,
-    /// A commit has passed records that no client was sent.
+    /// A group has committed past records that were never sent to any client.
     Skipped,
     /// Keys of an input never reached the output.
     Missing,

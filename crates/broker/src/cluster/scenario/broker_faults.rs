@@ -13,7 +13,7 @@ use super::runner::{EarlyEnd, ScenarioRunner, not_tested};
 use crate::faults::journal::{ClientRole, CoordinatorKey, FaultScope, JournalStatus, Work};
 use crate::faults::{FaultGuard, Intercept, InterceptAction, Undo};
 
-/// Longer than the timeouts of the common libraries: librdkafka waits 60 s.
+/// How long the host stays dead at most. This exceeds the timeouts of the common libraries: librdkafka waits 60 s.
 const DEAD_HOST_HOLD: Duration = Duration::from_secs(70);
 const STALE_METADATA_HOLD: Duration = Duration::from_secs(15);
 const OUTAGE_HOLD: Duration = Duration::from_secs(10);
@@ -52,7 +52,7 @@ impl ScenarioRunner<'_> {
             self.start_program();
             return not_tested("the cluster has only one bootstrap address");
         };
-        // These clients know the other brokers already. The journal may not have seen them yet.
+        // Clients that are already connected know the other brokers already. The journal may not have seen them yet.
         let connected = self.cluster.clients.connected_ids();
         let silence = self.cluster.black_hole(first)?;
         let silent_at = self.now();
@@ -232,7 +232,8 @@ impl ScenarioRunner<'_> {
 
     pub(super) async fn outage(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
-        // The input is away too. So a program that writes only what it reads must have a write in flight, or none of its writes fails.
+        // During the outage, the input topic is unavailable too. So a program that writes only what it reads must have a write in flight,
+        // or none of its writes fails.
         let mut held = None;
         // Earlier writes count too: a busy program may only have fetched since the scenario began.
         if self.status().work.iter().any(is_write) {

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::faults::journal::ClientName;
 
-/// A short play of faults that is known to hurt careless clients. See [`EmbeddedCluster::play`](crate::EmbeddedCluster::play).
+/// A short, scripted sequence of faults that exposes common mistakes in clients. See
+/// [`EmbeddedCluster::play`](crate::EmbeddedCluster::play).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -16,7 +17,7 @@ pub enum Scenario {
     DeadHost,
     /// The first bootstrap address is silent before the program starts. Start the client while this scenario plays.
     DeadBootstrapHost,
-    /// A leader is cut from its followers, acknowledges what it may, and is killed.
+    /// A leader is cut off from its followers, acknowledges the writes that need no replication, and is killed.
     UnreplicatedLeaderDies,
     /// Writes succeed, and the connection closes before their responses.
     LostAcknowledgements,

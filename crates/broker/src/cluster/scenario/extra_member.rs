@@ -19,7 +19,7 @@ use crate::coordinator::group::{
 use crate::node::BrokerContext;
 use crate::tasks::random_uuid;
 
-/// Assignors sort the members by id. The first one gets a partition even if there is only one.
+/// A client id that sorts first. Assignors sort the members by id, so this member gets a partition even if the topic has only one.
 const CLIENT_ID: &str = "0-milena-scenario";
 const CLIENT_HOST: &str = "/127.0.0.1";
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
@@ -128,7 +128,8 @@ impl ExtraMember<'_> {
             };
             join.member_id.clone_from(&joined.member_id);
             if joined.leader == joined.member_id {
-                // It cannot run the group's assignor. After its return, the group's own member leads.
+                // The extra member cannot run the group's assignor, so it must not lead. It leaves and rejoins, so that a real member
+                // becomes the leader.
                 if joined.members.len() == 1 {
                     return Err("was left alone".to_owned());
                 }

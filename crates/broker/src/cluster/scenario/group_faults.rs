@@ -16,7 +16,7 @@ const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REBALANCE_HOLD: Duration = Duration::from_secs(2);
 /// Most libraries commit this often.
 const USUAL_COMMIT_INTERVAL_MS: Millis = 5_000;
-/// A commit in this time after the first held write may be from before it.
+/// A commit that arrives within this time after the first held write may have been sent before that write.
 const COMMIT_MARGIN_MS: Millis = 300;
 /// The end of a transaction follows its offsets within this time.
 const END_TXN_DELAY: Duration = Duration::from_millis(300);

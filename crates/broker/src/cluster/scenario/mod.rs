@@ -1,4 +1,4 @@
-//! Scenarios: short plays of faults that are known to hurt careless clients.
+//! Scenarios: short, scripted sequences of faults that expose common mistakes in clients.
 //!
 //! Start with [`Play`]. Each scenario is a method of `ScenarioRunner`. It waits until the journal shows a client at work, aims at the brokers of
 //! that client, plays, heals, and waits until the client works again. It judges nothing: that is the task of the report.
@@ -27,7 +27,7 @@ pub use self::catalog::{PlayedScenario, Scenario, UnknownScenario};
 pub use self::supervision::{ClientTraffic, ExpiredSessions, Program};
 pub use crate::faults::journal::RequestCounts;
 
-/// Longer than the timeouts of the common libraries.
+/// How long a scenario waits for a client by default. This is longer than the timeouts of the common libraries.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The scenarios of a cluster.
@@ -67,7 +67,7 @@ impl EmbeddedCluster {
     /// again. Then ask for the [`report`](Self::report). A scenario that met no traffic returns `Ok`, and the report does not pass.
     ///
     /// It fails with [`ClusterError::TimedOut`] if the client does not work again; the cluster is healed then too. Scenarios on one cluster
-    /// play one after the other. If the future is dropped, the brokers that it has killed leave_timer down.
+    /// play one after the other. If the future is dropped, the brokers that it has killed stay down.
     ///
     /// ```no_run
     /// # use milena_broker::scenario::Scenario;

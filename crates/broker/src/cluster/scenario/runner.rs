@@ -108,7 +108,8 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// Waits until a client works steadily in a way that `is_needed`, and returns the work that is going on. `lack` completes "no client".
+    /// Waits until a client works steadily in a way that `is_needed`, and returns the work that is going on. If none does, the reason reads
+    /// "no client", followed by `lack`.
     pub(super) async fn wait_for_work(
         &self,
         lack: &str,

@@ -125,8 +125,8 @@ impl Controller {
         self.apply_view(self.active.lock(), view, broker_epoch);
     }
 
-    /// Like [`registry_changed`](Self::registry_changed), with the current state of the registry. A state from before an election would end
-    /// the new controller.
+    /// Like [`registry_changed`](Self::registry_changed), with the current state of the registry. A state from before an election would
+    /// make the new controller resign.
     pub(crate) fn check_registry(&self, broker_epoch: i64) {
         let active = self.active.lock();
         let view = self.registry.watch().borrow().clone();
@@ -199,7 +199,7 @@ impl Controller {
                 None => None,
                 // The controller was just elected.
                 Some(None) => Some(self.started),
-                // A time that is too large never comes.
+                // If the time overflows, the timeout never fires.
                 Some(Some(due)) => self.started.checked_add(due),
             };
             let due = async {
@@ -436,7 +436,7 @@ impl Controller {
         done.await.unwrap_or_else(|error| Err(failed(&error)))
     }
 
-    /// Elects a single broker again that had to resign because its state could not be saved. Without other brokers, no change of the
+    /// Re-elects a standalone broker that had to resign because its state could not be saved. Without other brokers, no change of the
     /// registry would start an election.
     fn become_controller_again(&self) {
         if let ControlTransport::Local(broker) = &self.delivery

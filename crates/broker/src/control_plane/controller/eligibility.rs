@@ -155,8 +155,8 @@ type ReportedLog<'a> = (i32, &'a LeaderlessLog);
 
 /// The replica with the most committed records.
 ///
-/// The replicas in `last_known_elr` had all of them, so the longest of their logs is the base. Another log counts only if it contains the
-/// base: it may end with records that a later leader has replaced, even in a higher epoch.
+/// The replicas in `last_known_elr` once had all committed records, so the longest of their logs is the baseline. Another log can win only
+/// if it contains that baseline, because it may end with records that a later leader has replaced, even in a higher epoch.
 fn most_complete(logs: &[ReportedLog<'_>], last_known_elr: &[i32]) -> Option<i32> {
     let base = longest(logs, |(id, _)| last_known_elr.contains(id));
     let best = longest(logs, |(_, log)| base.is_none_or(|(_, base)| contains(log, base)))?;
@@ -181,7 +181,8 @@ fn longest<'a>(
         let last_epoch = last_epoch.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
         (end >= committed, last_epoch, end, log.size, log.start_offset)
     })?;
-    // A log that ends there too has nothing more, and its last records may have been replaced.
+    // Prefer such an emptied log to one that ends at the same offset without knowing that it is committed. The latter has no more records,
+    // and its last ones may have been replaced.
     let is_emptied =
         |(_, log): &ReportedLog<'a>| log.start_offset == committed && log.end_offset == committed;
     let is_doubtful = best.1.end_offset == committed && best.1.high_watermark < committed;

@@ -265,7 +265,8 @@ impl ControllerEngine {
             return (isr.len() < partition.isr.len()).then(|| partition.with_leader(partition.leader, isr));
         }
         let kind = if unclean { ElectionKind::Unclean } else { ElectionKind::Clean };
-        // If the last leader may have lost records, no dead member of the ISR is better than the others: all become eligible.
+        // If the last leader may have lost records, no dead member of the ISR is better than the others, so all of them become eligible
+        // leader replicas.
         if isr.is_empty() && partition.leader != NO_LEADER && !partition.isr.contains(&partition.leader) {
             let emptied = partition.with_leader(NO_LEADER, isr);
             let election = self.elect_leader(kind, (topic, number), &emptied, &[]);

@@ -48,7 +48,7 @@ impl ControlFence {
     /// Accepts a newer broker epoch than the broker's own, because the controller may learn of a registration before the broker does.
     ///
     /// If a response is missing, the controller repeats the request on a new connection. The first copy may still arrive, after later
-    /// requests. The last request is accepted repeatedly.
+    /// requests. Such a late copy is rejected, but the latest request may be repeated.
     ///
     /// # Errors
     /// STALE_BROKER_EPOCH, STALE_CONTROLLER_EPOCH, or INVALID_UPDATE_VERSION if a later request of the same controller was accepted

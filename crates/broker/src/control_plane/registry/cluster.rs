@@ -278,7 +278,7 @@ impl ClusterRegistry {
         self.transaction(|engine| engine.write(next))?;
         let after = self.cluster_state();
         self.record_leaders(&before, &after);
-        // Without a lock: a listener waits for the locks of logs.
+        // Call the listeners without holding a lock, because they wait for the locks of logs.
         let listeners = self.config_listeners.lock().clone();
         for (name, topic) in changed_entries(&before.topics, &after.topics) {
             if before.topics.get(name).zip(topic).is_some_and(|(old, new)| old.configs != new.configs) {

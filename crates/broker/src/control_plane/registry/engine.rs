@@ -132,7 +132,7 @@ pub(crate) enum RegistryError {
     },
 }
 
-/// The state machine of the registry. All times are since any fixed moment.
+/// The state machine of the registry. Times are measured from an arbitrary fixed origin.
 #[derive(Debug, Clone)]
 pub(crate) struct RegistryEngine {
     config: RegistryConfig,

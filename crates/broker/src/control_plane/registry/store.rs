@@ -38,7 +38,7 @@ const MIN_LOG_LIMIT: usize = 256 * 1024;
 pub(crate) struct RegistryStore {
     fs: SharedFileSystem,
     path: PathBuf,
-    /// A copy. A state is used only after both files have it, so either one is valid if it can be read.
+    /// A copy of the snapshot file. A state is used only after both files have it, so either one is valid if it can be read.
     copy: PathBuf,
     /// Disk space for deleting topics and starting brokers when the disk is full.
     reserve: DiskReserve,
@@ -205,7 +205,8 @@ impl RegistryStore {
             state: &state.cluster,
             settings: &state.settings,
         })?;
-        // The log comes first, so a snapshot without a log means data loss. The snapshot syncs the directory for both.
+        // Create the log before the snapshot, so that a snapshot without a log always indicates data loss. Writing the snapshot syncs the
+        // directory for both.
         if !self.fs.exists(&self.log) {
             self.fs.open(&self.log, OpenMode::CreatePrivate)?;
         }

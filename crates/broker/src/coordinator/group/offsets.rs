@@ -39,12 +39,12 @@ pub(super) fn commit(
     transaction: Option<TransactionalWrite>,
 ) {
     let group = &committer.group_id;
-    // An offset with larger metadata counts as new, or replacing offsets could take 20 times the limit.
+    // An offset with larger metadata counts as new. Otherwise a client could use 20 times the memory limit by replacing offsets.
     let is_new = |(topic, partition, offset): &&(String, i32, OffsetCommitValue)| {
         let before = context.state.offset(group, topic, *partition);
         before.is_none_or(|before| offset.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES))
     };
-    // A transaction needs memory also to replace offsets. It gets a reserve, so that new groups cannot stop a running application.
+    // A transaction needs memory even to replace existing offsets. It gets a reserve, so that new groups cannot stop a running application.
     let reserve = if offsets.iter().any(|offset| is_new(&offset)) { 0 } else { MAX_STATE_BYTES / 4 };
     let added = offsets.iter().filter(|offset| transaction.is_some() || is_new(offset));
     let new_bytes: usize = added.map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
@@ -63,7 +63,8 @@ pub(super) fn commit(
             consumer_membership::check_commit(group, committer, partitions)
         }
         None => match classic_membership::check_commit(context, committer) {
-            // The next owner of the partitions waits for the end of the transaction.
+            // A transactional commit is safe during a rebalance, because the next owner of the partitions waits for the end of the
+            // transaction.
             Err(ErrorCode::REBALANCE_IN_PROGRESS) if transaction.is_some() => Ok(()),
             checked => checked,
         },

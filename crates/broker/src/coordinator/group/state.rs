@@ -33,7 +33,8 @@ pub(crate) struct GroupShardState {
 /// A group: its last record, its offsets, or both.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct GroupState {
-    /// None also if the group never had members: consumers that assign partitions to themselves only commit offsets.
+    /// The record of a classic group. It is `None` for a group that never had members, because consumers that assign partitions to
+    /// themselves only commit offsets.
     pub(super) classic: Option<GroupMetadataValue>,
     /// A group is a classic group or a consumer group. One batch replaces one with the other.
     pub(super) consumer: Option<Box<ConsumerGroup>>,

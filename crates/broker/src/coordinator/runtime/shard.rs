@@ -352,7 +352,7 @@ impl<T: Ord + Clone> Timers<T> {
     }
 }
 
-/// A client chooses the id, which can have 32 KB.
+/// The length to which an id is shortened in the log. A client chooses it, and can send up to 32 KB.
 const MAX_ID_BYTES: usize = 256;
 
 /// Logs that a group or a transactional id was refused. The rate is limited for the process, because its brokers share the log.

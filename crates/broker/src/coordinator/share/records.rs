@@ -40,7 +40,7 @@ impl fmt::Display for SharePartitionKey {
     }
 }
 
-/// The saved state of a record, and its delivery count. A later state of the record is greater. Locks are not saved.
+/// The saved state of a record, and its delivery count. Values are ordered so that a later state compares as greater. Locks are not saved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SavedDelivery {
     pub(crate) state: i8,

@@ -126,7 +126,8 @@ impl StateOperation for WriteShareGroupStateRequest {
         if input.leader_epoch < state.leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
-        // A leader with a higher epoch has read an earlier state, which was deleted since.
+        // A leader's read stores its epoch in the state. So a leader with a higher epoch must have read an earlier state that has since
+        // been deleted.
         if input.leader_epoch > state.leader_epoch || input.state_epoch != state.state_epoch {
             return Err(ErrorCode::FENCED_STATE_EPOCH);
         }

@@ -67,7 +67,8 @@ impl TransactionStatus {
 pub(crate) struct TransactionMetadata {
     /// The id and epoch in the batches of the open transaction, or in the markers of the decided one.
     pub(crate) producer: ProducerInstance,
-    /// The client's id and epoch while they differ from `producer`: the epochs ran out, or a new instance kept the transaction.
+    /// The client's id and epoch while they differ from `producer`. That happens when the epoch has reached its maximum, or when a new
+    /// instance kept the transaction.
     pub(super) next_producer: Option<ProducerInstance>,
     /// The producer id whose epochs ran out at the end of a transaction.
     pub(super) previous_producer_id: Option<i64>,

@@ -47,8 +47,9 @@ pub(crate) struct TransactionShardState {
 
 #[derive(Debug, Default)]
 pub(crate) struct TransactionTransient {
-    /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka: `lastProducerEpoch`.
-    /// [`ProducerInstance::NONE`] while a new instance takes over: the old one must not get the new epoch from an abort either.
+    /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka: `lastProducerEpoch`. The entry is
+    /// [`ProducerInstance::NONE`] while a new instance takes over, so that the old instance cannot obtain the new epoch, not even by
+    /// aborting.
     pub(super) last_producers: BTreeMap<String, ProducerInstance>,
 }
 

@@ -29,7 +29,7 @@ const MAX_EVENTS: usize = 500_000;
 /// The limit of each other list.
 const MAX_ENTRIES: usize = 50_000;
 const MAX_CLIENTS: usize = 1_000;
-/// Clients choose the names, which can have 32 KB.
+/// The length to which names are shortened. Clients choose them, and can send up to 32 KB.
 const MAX_NAME_CHARS: usize = 255;
 
 /// Identifies a fault in the journal.

@@ -1,6 +1,6 @@
 //! The work for share groups that involves other brokers.
 //!
-//! Start with `partition_task`, which loads and saves the state of a `share_partition`. All requests to share coordinators pass the
+//! Start with `partition_task`, which loads and saves the state of a `share_partition`. Every request for a share coordinator goes through the
 //! `persister`.
 
 mod dead_letters;

@@ -1,4 +1,4 @@
-//! What the coordinator of a share group asks of the share coordinators.
+//! The requests that a share group's coordinator sends to the coordinators that store the group's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

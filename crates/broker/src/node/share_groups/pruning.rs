@@ -54,7 +54,7 @@ async fn prune(broker: &BrokerContext, log: Arc<Partition>, led_since: i32) -> R
         return Err(ErrorCode::NOT_COORDINATOR);
     }
     let deleted = blocking(move || {
-        // Otherwise a power failure could lose the snapshots after the old records are gone.
+        // Flush the snapshots first. Otherwise a power failure could lose the snapshots after the old records are gone.
         let end = log.reader().log_end_offset();
         log.log().log().lock().flush(end).map_err(|error| error_code(&error))?;
         log.delete_records(replaced_end).and(Ok(pruned_end))

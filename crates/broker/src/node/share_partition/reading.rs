@@ -18,7 +18,7 @@ use crate::tasks::{ClientMemory, MemoryReservation, blocking};
 
 /// The largest read from one partition, unless its first batch is larger. ShareFetch has no such limit of its own.
 const PARTITION_MAX_BYTES: usize = 1024 * 1024;
-/// A copy of this size is faster than a switch to another thread.
+/// Reads up to this size run on the current thread, because copying the data is faster than switching to a blocking thread.
 const SMALL_READ_BYTES: u64 = 128 * 1024;
 
 /// The result for one partition.
@@ -121,7 +121,7 @@ impl ShareReader<'_> {
             acquired.iter().map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
         self.limit.has_records = true;
         if suspect_limit(1, first.delivery_count - 1, self.settings.delivery_limit).is_some() {
-            // A record that crashes its consumer must not take records of other partitions with it either.
+            // A record that crashes its consumer must not use up the delivery attempts of records in other partitions either.
             self.limit.max_records = 0;
         }
         match &mut self.reservation {

@@ -24,7 +24,7 @@ const MAX_BACKOFF: Duration = Duration::from_millis(200);
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transaction whose markers take longer than this is logged once.
 const WARN_AFTER: Duration = Duration::from_secs(30);
-/// The results after which a marker is not sent again. The error means that the partition has a later epoch of the producer.
+/// The results after which a marker is not sent again. The error in this list means that the partition has a later epoch of the producer.
 /// TRANSACTION_COORDINATOR_FENCED does not show that the marker is there.
 const FINAL_RESULTS: [ErrorCode; 2] = [ErrorCode::NONE, ErrorCode::INVALID_PRODUCER_EPOCH];
 

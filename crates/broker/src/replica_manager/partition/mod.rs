@@ -479,7 +479,7 @@ impl Partition {
         self.cut(leader_epoch, |log| log.truncate_fully_and_start_at(offset, now_ms))
     }
 
-    /// Runs a truncation as a follower. It ends all views of the partition.
+    /// Runs a truncation as a follower. It invalidates all open views of the partition.
     fn cut(
         &self,
         leader_epoch: i32,

@@ -33,7 +33,7 @@ impl Partition {
         let truncation_steps = self.truncation_steps.load(Ordering::SeqCst);
         let high_watermark = self.high_watermark();
         let last_stable_offset = self.reader().last_stable_offset(high_watermark);
-        // After the offsets, so that the log has the markers of all transactions below them.
+        // Take the view of the log after reading the offsets, so that it has the markers of all transactions below them.
         let log = self.reader().view();
         preemption_point();
         PartitionView {

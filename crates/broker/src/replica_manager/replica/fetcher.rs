@@ -14,7 +14,7 @@ use milena_storage::{LeaderEpochFileCache, TopicPartition};
 
 /// ListOffsets: the log start offset.
 const EARLIEST_TIMESTAMP: i64 = -2;
-/// ListOffsets: the log end offset, because a replica asks.
+/// The ListOffsets timestamp for the latest offset. When a replica asks, that is the log end offset.
 const LATEST_TIMESTAMP: i64 = -1;
 /// The session epoch of a request that asks for a new fetch session and names all partitions (KIP-227).
 const INITIAL_EPOCH: i32 = 0;
@@ -227,7 +227,7 @@ struct PartitionFetchState {
     phase: FetchPhase,
     /// End of the backoff.
     delayed_until: Duration,
-    /// From the last response. A log that ends before it is not in sync.
+    /// The leader's high watermark from the last response. A log that ends before it is not in sync.
     leader_high_watermark: i64,
     /// Whether this leader has confirmed that the log does not differ from its own.
     is_confirmed: bool,
@@ -657,8 +657,9 @@ impl PartitionFetchState {
                 logs.truncate(&self.followed, &data.diverging_epoch)?;
             }
             ErrorCode::NONE => {
-                // A leader that starts where this log ends has no record and no epoch to compare. Uncommitted records that it has
-                // replaced would stay in the producer state, and be visible again if a crash loses the new log start offset.
+                // If the leader's log starts where ours ends, it has no record or epoch with which to detect a divergence. If we kept our
+                // log, uncommitted records that the leader has replaced would stay in the producer state, and be visible again if a crash
+                // loses the new log start offset.
                 let is_uncompared = !self.is_confirmed
                     && data.log_start_offset == requested_offset
                     && end.last_epoch != Some(self.followed.leader_epoch);

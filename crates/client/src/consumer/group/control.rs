@@ -52,7 +52,8 @@ impl GroupControl {
     /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again.
     ///
     /// # Errors
-    /// A processor or a [`TransactSession`](crate::producer::TransactSession) has the consumer. A session rewinds by itself: drop the batch.
+    /// A processor or a [`TransactSession`](crate::producer::TransactSession) owns the consumer. A session rewinds by itself: drop the
+    /// batch.
     pub fn rewind(&self) -> Result<()> {
         self.clock.process.check()?;
         self.handle.rewind()
@@ -86,8 +87,8 @@ impl GroupControl {
 
     /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next record to handle.
     ///
-    /// An offset without a leader epoch gets it from the last fetch of its partition, if it lies there. A number does not show from
-    /// which assignment it is: prefer [`commit_record`](Self::commit_record) for work that can outlast a rebalance.
+    /// If an offset has no leader epoch and lies within the partition's last fetch, it takes the epoch from that fetch. A plain number does
+    /// not record which assignment it came from, so prefer [`commit_record`](Self::commit_record) for work that can outlast a rebalance.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
@@ -254,7 +255,8 @@ impl<C> GroupControl<C> {
         self.change_partition(partition, |consumer| consumer.seek(partition, start))
     }
 
-    /// Makes a change that returns whether the partition is assigned. It is refused if the assignment of a new subscription would undo it.
+    /// Applies a change to a partition. The closure returns whether the partition is assigned. The change is refused if the assignment of a
+    /// new subscription would undo it.
     fn change_partition(
         &self,
         partition: &TopicPartition,

@@ -104,7 +104,7 @@ impl Drop for PollGuard<'_> {
 
 impl GroupConsumer {
     /// A builder with settings under Kafka's names, such as those of a [properties file](crate::properties::read). One of them is
-    /// `group.id`. With settings in the program, begin with [`Consumer::builder`](crate::Consumer::builder).
+    /// `group.id`. To configure the consumer in code, begin with [`Consumer::builder`](crate::Consumer::builder).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> GroupConsumerBuilder {
@@ -238,9 +238,8 @@ impl GroupConsumer {
         self.callbacks.run_until_left(&self.control).await
     }
 
-    /// Waits for the next records. All of them are of one partition, in order, and at most max.poll.records.
-    /// Returns None when the consumer was closed
-    /// through its [control](Self::control).
+    /// Waits for the next records. Each call returns up to max.poll.records records from a single partition, in order. Returns None when
+    /// the consumer was closed through its [control](Self::control).
     ///
     /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the reason.
     ///
@@ -248,9 +247,9 @@ impl GroupConsumer {
     /// call returns it.
     ///
     /// # Errors
-    /// A partition cannot be read ([`Error::partition`] names it); the consumer has lost its membership (the next call joins the
-    /// group again); or the [`RebalanceListener`] has returned an error. After [`ErrorKind::NotAuthorized`] the consumer
-    /// continues by itself when it is allowed.
+    /// A partition cannot be read ([`Error::partition`] names it); the consumer has lost its membership (the next call joins the group
+    /// again); or the [`RebalanceListener`] has returned an error. After [`ErrorKind::NotAuthorized`] the consumer continues by itself once
+    /// it has the permission.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         Ok(self.poll_batches().await?.map(ConsumerRecords::new))
     }
@@ -307,12 +306,12 @@ impl GroupConsumer {
     }
 
     /// Marks this record and all earlier ones of its partition as handled. It needs `enable.auto.offset.store=false`: auto-commit and
-    /// [`commit`](Self::commit) then cover only records that were marked so, also after a seek.
+    /// [`commit`](Self::commit) then cover only stored records, even after a seek.
     ///
     /// The call is ignored if the partition was revoked since the record's poll, or its topic was deleted and created again.
     ///
     /// # Errors
-    /// [`ErrorKind::Refused`] without that setting, and if a processor or a session has the consumer.
+    /// [`ErrorKind::Refused`] unless `enable.auto.offset.store=false` is set, or if a processor or a `TransactSession` owns the consumer.
     pub fn store(&self, last_handled: &ConsumerRecord) -> Result<()> {
         self.control.store(last_handled)
     }
@@ -384,8 +383,8 @@ impl GroupConsumer {
     /// With auto-commit, commits the handled records. Then releases the partitions, leaves the group, and closes the
     /// connections. Takes at most `timeout`, and keeps a third of it, at most 5 s, for the last commit and for leaving.
     ///
-    /// The records of the last poll do not count as handled, because your work on them may have failed. The group gets them again,
-    /// unless you call [`mark_handled`](Self::mark_handled) or [`commit`](Self::commit) first.
+    /// The records of the last poll do not count as handled, because your work on them may have failed. They are redelivered, unless you
+    /// call [`mark_handled`](Self::mark_handled) or [`commit`](Self::commit) first.
     ///
     /// If this future is dropped, the consumer leaves its group in the background.
     ///

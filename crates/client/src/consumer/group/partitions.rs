@@ -91,12 +91,13 @@ impl Partitions {
 
 /// Reads one partition. Drop it when the partition is revoked: the rebalance waits for that, for at most max.poll.interval.ms.
 ///
-/// Outside of a rebalance, max.poll.interval.ms does not notice a reader that hangs while [`Partitions::next`] or another reader waits.
+/// Outside a rebalance, max.poll.interval.ms does not detect a hanging reader, because the consumer counts as polling while
+/// [`Partitions::next`] or any other reader is waiting.
 #[derive(Debug)]
 pub struct PartitionReader {
     pub(crate) control: GroupControl,
     partition: TopicPartition,
-    /// Keeps the futures of this reader from following the next reader of the partition.
+    /// Set when the reader is dropped, so that its remaining futures do not attach to the partition's next reader.
     is_dropped: Arc<AtomicBool>,
 }
 

@@ -90,7 +90,7 @@ enum RunningCallback {
     InTask(JoinHandle<CallbackOutcome>),
 }
 
-/// Waits for the running callback. Returns None if there is none, or if its runtime has ended: its event then comes again.
+/// Waits for the running callback. Returns None if there is none, or if its runtime has ended: the event is then delivered again.
 struct CallbackWait<'a>(&'a mut Option<RunningCallback>, &'a Machine);
 
 impl Future for CallbackWait<'_> {

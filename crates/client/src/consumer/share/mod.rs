@@ -83,7 +83,7 @@ impl Drop for RunningPoll<'_> {
 }
 
 impl ShareConsumer {
-    /// A builder with settings under Kafka's names. One of them is `group.id`. With settings in the program, begin with
+    /// A builder with settings under Kafka's names. One of them is `group.id`. To configure the consumer in code, begin with
     /// [`Consumer::builder`](crate::Consumer::builder).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
@@ -168,7 +168,7 @@ impl ShareConsumer {
         &mut self,
     ) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
         if let Err(error) = self.control.clock.process.check() {
-            // The partitions are behind a lock that the child must not take.
+            // The partitions are behind a lock that the child of a `fork` must not take.
             return [(
                 TopicPartition::new("", -1),
                 Err(AcknowledgementFailure { error, offsets: Vec::new() }),
@@ -273,14 +273,14 @@ impl ShareConsumerBuilder {
         self
     }
 
-    /// What happens to records without an acknowledgement (share.acknowledgement.mode; the next poll accepts them).
+    /// What happens to records without an acknowledgement (share.acknowledgement.mode; by default the next poll accepts them).
     #[must_use]
     pub fn acknowledgement_mode(mut self, mode: AcknowledgementMode) -> Self {
         self.settings.config.acknowledgement_mode = mode;
         self
     }
 
-    /// Whether max.poll.records is a strict limit (share.acquire.mode; a poll returns whole batches).
+    /// Whether max.poll.records is a strict limit (share.acquire.mode; by default a poll returns whole batches).
     #[must_use]
     pub fn acquire_mode(mut self, mode: AcquireMode) -> Self {
         self.settings.config.acquire_mode = mode;

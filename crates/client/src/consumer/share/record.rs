@@ -63,12 +63,14 @@ impl ShareRecord {
         self.acknowledge(AcknowledgeType::Reject);
     }
 
-    /// Begins the lock again (KIP-1222). Unless the record is detached, a later poll returns it again, with the same delivery count.
+    /// Renews the record's acquisition lock (KIP-1222). Unless the record is detached, a later poll returns it again, with the same
+    /// delivery count.
     pub fn renew(&self) {
         self.acknowledge(AcknowledgeType::Renew);
     }
 
-    /// Renews the lock in the background, until the record is acknowledged or the lock covers `limit` from now.
+    /// Keeps renewing the lock in the background, until the record is acknowledged or the lock's deadline is at least `limit` after this
+    /// call.
     pub fn keep_locked(&self, limit: Duration) {
         if self.control.clock.process.is_forked() {
             return;
@@ -88,7 +90,7 @@ impl ShareRecord {
         self
     }
 
-    /// Returns when the lock ends. The broker's lock never ends earlier, unless it is [lost](Self::is_lost).
+    /// Returns the time at which the lock expires. The broker's lock never expires earlier, unless it is [lost](Self::is_lost).
     pub fn lock_deadline(&self) -> Instant {
         self.control.clock.to_std(self.locked.deadline())
     }

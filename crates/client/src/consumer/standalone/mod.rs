@@ -90,15 +90,14 @@ impl Consumer {
     ///
     /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the reason.
     ///
-    /// All records are of one partition, in order, and at most max.poll.records.
-    /// The list is empty if only transaction markers were fetched. If this future
-    /// is dropped, no record is lost: the next call returns it.
+    /// Each call returns up to max.poll.records records from a single partition, in order. The list is empty if only transaction markers
+    /// were fetched. If this future is dropped, no record is lost: the next call returns it.
     ///
     /// # Errors
     /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other partitions, and
-    /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues
-    /// by itself when it is allowed. It is also an error if there is no partition to read.
-    /// If no broker accepts the login, the error is [`ErrorKind::NotAuthenticated`].
+    /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues by itself once it has the
+    /// permission. It is also an error if there is no partition to read. If no broker accepts the login, the error is
+    /// [`ErrorKind::NotAuthenticated`].
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         let poll = RunningPoll(self);
         poll_fn(|cx| poll.0.poll_records(cx)).await

@@ -116,6 +116,6 @@ fn assertion(values: &SettingValues) -> SecurityResult<Assertion> {
         valid_since: values.seconds("sasl.oauthbearer.assertion.claim.nbf.seconds", 60, 3600)?,
         has_id: values.boolean("sasl.oauthbearer.assertion.claim.jti.include")?,
     });
-    // A wrong key is an error of `build`.
+    // Create one assertion now, so that an invalid key makes `build` fail.
     assertion.create().map(|_| assertion)
 }

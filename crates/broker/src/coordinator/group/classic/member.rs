@@ -206,7 +206,8 @@ pub(crate) const MAX_BYTES: usize = 32 << 20;
 /// The limit for the metadata of one member. A group's record must fit into one batch, which has the same limit
 /// by default.
 pub(crate) const MAX_MEMBER_BYTES: usize = 1 << 20;
-/// The limit for a group's protocol type, such as `consumer`. It is not counted, and stays in the record of an empty group.
+/// The limit for a group's protocol type, such as `consumer`. It needs its own limit, because it does not count against the memory limit
+/// and stays in the record of an empty group.
 pub(super) const MAX_PROTOCOL_TYPE_BYTES: usize = 255;
 
 /// Counts the bytes that the groups of one partition hold.

@@ -30,7 +30,7 @@ pub(crate) struct CurrentAssignment {
     pub(crate) previous_epoch: i32,
     pub(crate) state: ReconciliationState,
     pub(crate) assigned: AssignmentEpochs,
-    /// Partitions that the member must revoke. No other member gets them before it has.
+    /// Partitions that the member must revoke. No other member gets them until it has done so.
     pub(crate) revoking: AssignmentEpochs,
 }
 
@@ -141,7 +141,7 @@ impl From<ConsumerGroupCurrentMemberAssignmentValue> for CurrentAssignment {
             state: match value.state {
                 0 => ReconciliationState::Stable,
                 1 => ReconciliationState::UnrevokedPartitions,
-                // Also for a state of a later Kafka: the next heartbeat computes the state again.
+                // This also covers unknown states from later Kafka versions. The next heartbeat recomputes the state.
                 _ => ReconciliationState::UnreleasedPartitions,
             },
             assigned: value.assigned_partitions.into_iter().flat_map(with_epochs).collect(),

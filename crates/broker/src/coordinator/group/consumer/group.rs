@@ -113,7 +113,7 @@ impl ConsumerGroup {
         self.assignments.get(member_id).unwrap_or(&NO_ASSIGNMENT)
     }
 
-    /// Returns the ids that have an assignment but are no members. That happens only if a damaged log has lost the member's record.
+    /// Returns the ids that have an assignment but are not members. That happens only if a damaged log has lost the member's record.
     pub(crate) fn orphans(&self) -> impl Iterator<Item = &String> {
         self.assignments.keys().filter(|id| !self.members.contains_key(*id))
     }

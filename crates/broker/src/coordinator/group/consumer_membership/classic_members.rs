@@ -259,7 +259,7 @@ pub(super) fn convert_member(
     let mut subscription: ConsumerProtocolSubscription = decode_embedded(&join.protocols.first()?.1)?;
     subscription.topics.sort_unstable();
     let millis = |timeout: Duration| i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-    // A slice would keep the whole request in memory.
+    // Copy the bytes, because a slice would keep the whole request in memory.
     let protocols = join.protocols.iter().map(|(name, metadata)| ClassicProtocol {
         name: name.clone(),
         metadata: Bytes::copy_from_slice(metadata),

@@ -159,7 +159,7 @@ impl<'a> GroupDraft<'a> {
             let epoch = self.group.epoch().saturating_add(1);
             self.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue { epoch, metadata_hash })));
         } else if let Some(sessions) = context.transient.consumer.get_mut(self.id) {
-            // Not set together with a new hash, because the write of that hash may be refused.
+            // Mark the hash as checked only if it is unchanged, because the write of a new hash may still be rejected.
             sessions.hashed = SeenCluster::new(context.cluster);
         }
     }
@@ -325,7 +325,7 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
         let rebalance = if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
         renew_session(context, group_id, (id, member), rebalance);
     }
-    // As in Kafka, these expire like members. Otherwise they would hold their partitions for ever.
+    // As in Kafka, assignments without a member record expire like members. Otherwise they would hold their partitions for ever.
     let unknown = ConsumerMember { classic_member_metadata: None, ..Default::default() };
     for id in group.orphans() {
         renew_session(context, group_id, (id, &unknown), RebalanceTimeout::Stop);

@@ -86,7 +86,8 @@ pub(super) fn has_uninitialized_topic(context: &GroupContext<'_>, draft: &GroupD
     subscribed.any(|topic| initialized(&topic.id) < Some(topic.partitions.len()))
 }
 
-/// Begins to initialize the subscribed topics. Each coordinator does it at least once, which replaces a state that a disk has lost.
+/// Begins to initialize the subscribed topics. Every new coordinator does this at least once, which recreates any state that was lost in a
+/// disk failure.
 pub(super) fn begin_initialization(
     context: &mut GroupContext<'_>,
     draft: &GroupDraft<'_>,

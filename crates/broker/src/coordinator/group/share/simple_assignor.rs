@@ -26,7 +26,7 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
 
     let mut unassigned: BTreeSet<usize> =
         (0..members.len()).filter(|index| targets[*index].is_empty()).collect();
-    // For each topic, the number of additional members and the number of each partition.
+    // For each topic, its partitions as pairs of the number of additional members and the partition id.
     let mut loads = BTreeMap::<Uuid, BTreeSet<(usize, i32)>>::new();
     for (topic_id, size) in unassigned.iter().flat_map(|index| &members[*index].topics) {
         loads.entry(*topic_id).or_insert_with(|| std::iter::repeat_n(0, *size).zip(0..).collect());

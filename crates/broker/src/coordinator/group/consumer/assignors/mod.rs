@@ -69,9 +69,9 @@ type PoolIndex = usize;
 
 /// The assignor `uniform` (Kafka: `UniformAssignor`).
 ///
-/// Members keep their partitions, and partitions without an owner go to the subscribers that have the fewest. Then the member with
-/// the most partitions passes one to a member that has at least two less, directly or through a chain of other members. When no such
-/// chain is left, no assignment is more even (Harvey et al., "Semi-matchings for bipartite graphs and load balancing").
+/// Members keep their partitions, and partitions without an owner go to the subscribers that have the fewest. Then the member with the most
+/// partitions passes one to a member that has at least two fewer, directly or through a chain of other members. When no such chain is left,
+/// no assignment is more even (Harvey et al., "Semi-matchings for bipartite graphs and load balancing").
 fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     let mut pools = BTreeMap::<_, Vec<_>>::new();
     for ((topic_id, count), subscribers) in subscribers_by_topic(members) {
@@ -183,7 +183,7 @@ impl AssignmentDraft {
         }
     }
 
-    /// Searches breadth first for a member that has at least two partitions less than `giver`. Notes in `sources` from which member and
+    /// Searches breadth first for a member that has at least two fewer partitions than `giver`. Notes in `sources` from which member and
     /// pool each visited member would take a partition.
     fn find_taker(
         &self,
