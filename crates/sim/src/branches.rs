@@ -1,6 +1,7 @@
 //! [`BranchCounter`]: counts how often the rare branches of client and broker are reached.
 //!
-//! A rare branch is one that logs. So the product needs no counters, and an operator sees the same branches in an incident.
+//! We count a branch as rare if it writes a log message. That way the production code needs no counters, and an operator sees the same
+//! branches during an incident.
 
 use std::collections::BTreeMap;
 use std::fs;

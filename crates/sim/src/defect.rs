@@ -30,7 +30,7 @@ pub enum Defect {
     SwappedEnd,
     /// Consumers with read_committed get all records.
     IgnoredIsolation,
-    /// The leader takes acknowledgements of the first type for the second one.
+    /// The leader treats acknowledgements of the first type as if they had the second type.
     MistakenAcknowledgement(AcknowledgeType, AcknowledgeType),
 }
 

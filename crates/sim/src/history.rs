@@ -269,7 +269,7 @@ pub struct History {
     pub held: Vec<Held>,
     /// Offsets that brokers have rejected by mistake.
     pub refused: Vec<Refused>,
-    /// In a world whose only fault is one dead host: when its session has ended, so that its partitions get new leaders.
+    /// When the dead broker's session expired, so that its partitions got new leaders. Set only if one dead host is the run's only fault.
     pub failed_over_at: Option<Duration>,
     /// The assigned replicas of each partition.
     pub assignments: BTreeMap<i32, Vec<i32>>,

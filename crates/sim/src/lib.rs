@@ -9,9 +9,9 @@
 //!
 //! 1. [`run()`] runs a seed: it creates a [`plan`] from its [`choices`], injects [`faults`] by their `schedule`,
 //!    heals all of them, and waits until the cluster has recovered. Meanwhile the `operator` changes topics, replicas and settings.
-//! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `producers` has the programs that write.
-//!    `consumers` has those that read, alone or in a group, and `transactions` those that copy the topic exactly once.
-//!    `share_worker` has the workers that read it as a queue. The `supervisor` runs the programs of these two.
+//! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `producers` has the programs that write. `consumers`
+//!    has those that read, alone or in a group, and `transactions` those that copy the topic exactly once. `share_worker` has the workers
+//!    that read it as a queue. The `supervisor` runs the transactional programs and the share workers.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
 //!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
 //! 4. Only safety and termination fail a seed. How fast a run was depends on luck, so it only goes into the [`statistics`] of many seeds.

@@ -51,7 +51,7 @@ struct Arguments {
     /// Turn off all features and settings that the seed's first error does not need, and list the others
     #[arg(long, requires = "seed")]
     shrink: bool,
-    /// Run each seed again without Milena's inventions, such as growing batches, and count their wins and losses
+    /// Run each seed again without the features that Java's client lacks, such as growing batches, and count how often they help or hurt
     #[arg(long, conflicts_with = "seed")]
     compare: bool,
     /// Start no further seed after one has failed
@@ -125,7 +125,7 @@ fn end_at_hang(timeout: Duration) {
     loop {
         std::thread::sleep(Duration::from_secs(1));
         if let Some((seed, _)) = RUNNING.lock().iter().find(|(_, started)| started.elapsed() > timeout) {
-            // Not to standard output: the hanging thread may have its lock.
+            // Avoid standard output, because the hanging thread may be holding its lock.
             let _unread = writeln!(
                 std::io::stderr(),
                 "seed {seed} hangs: it has not ended after {timeout:?} of real time"

@@ -262,7 +262,7 @@ impl Plan {
             Some(TransactionPlan::draw_writers(&self.choices, self.choices.pick("writers", &[0, 0, 1])));
     }
 
-    /// Makes the run short, with quick failovers and little input. So it has many faults for its cost.
+    /// Makes the run short, with quick failovers and little input. That fits more faults into the same CPU time.
     fn shorten_times(&mut self) {
         self.producers.truncate(1);
         self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));

@@ -44,7 +44,7 @@ fn judge(sent: &Sent, places: &[Place], conditions: &Conditions<'_>) -> Option<&
     {
         return Some("made up");
     }
-    // With acks=0, a producer that ends abruptly may still have acknowledged records in its sockets.
+    // With acks=0, a producer that ends abruptly may still have records in its socket buffers that it has already reported as successful.
     let is_kept =
         acks == -1 || (conditions.is_fault_free() && (acks == 1 || queued.client + 1 == machine.clients));
     let is_reported = |place: &Place| {

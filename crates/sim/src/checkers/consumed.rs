@@ -1,4 +1,5 @@
-//! Checks the brokers' responses to fetches: they leave out no record of the log, and a leader knows each offset that was visible before.
+//! Checks the brokers' fetch responses. They must not skip any record of the log, and a leader must accept every offset that was visible to
+//! consumers before.
 
 use milena_protocol::records::RecordBatch;
 
@@ -21,7 +22,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
             if history.cluster.damaged_brokers.is_empty() {
                 return offsets.clone().all(|offset| is_gone(id, offset));
             }
-            // No checksum covers a base offset. A changed one leaves a gap of offsets that no record has had.
+            // No checksum covers a base offset. If disk damage changes one, the log has a gap at offsets that never held a record.
             let batches = history.archive.batches(id, event.partition.1).map(RecordBatch::header);
             let used = batches.flat_map(|batch| batch.base_offset..batch.next_offset());
             used.filter(|offset| offsets.contains(offset)).all(|offset| is_gone(id, offset))

@@ -1,8 +1,8 @@
 //! Checks that committed records only disappear as the settings and the faults allow. The other checkers rely on that.
 //!
-//! - The high watermark passes only records with min.insync.replicas copies.
+//! - The high watermark moves only past records that have min.insync.replicas copies.
 //! - Without unclean elections, no leader lacks a record that the disk of another replica has.
-//! - Retention removes only records that are due.
+//! - Retention removes only records that have exceeded the retention limits.
 
 use milena_protocol::records::RecordBatch;
 
@@ -39,7 +39,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
 
 type Violation = Option<(&'static str, String)>;
 
-/// After the first loss, replicas have different records at the same offsets, so their offsets no longer show which one is complete.
+/// Checks whether a loss of committed records was allowed. After the first loss, replicas have different records at the same offsets, so
+/// their offsets no longer show which one is complete.
 fn check_loss(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
     let loss = log.losses.first()?;
     if cluster.configs_of(&log.topic).any(|config| config.unclean_leader_election_enable) {
@@ -51,7 +52,8 @@ fn check_loss(log: &ArchivedLog, cluster: &ClusterHistory) -> Violation {
     if cluster.disk_losses.iter().all(|(at, _)| *at > loss.at) {
         return Some(("lost committed records", format!("{what}, although no disk has lost data")));
     }
-    // The holder needs the whole batch: after DeleteRecords, an empty log can start and end in the middle of it.
+    // A replica counts as having the lost records only if it has the whole batch. After DeleteRecords, an empty log can start and end in
+    // the middle of it.
     let first_batch_end = loss.batches.first()?.header().next_offset();
     // A log with a gap may still be the best one.
     let needed =

@@ -15,7 +15,7 @@ const LATEST: i64 = -1;
 pub(super) struct Evidence<'a> {
     /// auto.offset.reset.
     reset: &'a str,
-    /// The offsets without a record for the consumer.
+    /// The offsets that held nothing to deliver to this consumer.
     passed: Vec<(Uuid, Range<i64>)>,
     responses: Vec<(EventId, &'a Step)>,
 }
@@ -68,7 +68,7 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// The offsets that a start can mean, by the responses after `since`.
+    /// The offsets that a start position may have resolved to, according to the responses after `since`.
     pub(super) fn resolve(&self, start: StartAt, since: EventId) -> Vec<Point> {
         let firsts = || self.listed(since, |timestamp| timestamp == EARLIEST);
         let ends = || self.listed(since, |timestamp| timestamp == LATEST);

@@ -25,7 +25,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     check_end(history, verdict);
 }
 
-/// The excuses of the records with an unknown fate, by their index.
+/// For each record whose transaction has an unknown outcome, the reason why it is exempt from the checks. The key is the record's index.
 fn unknown_records(output: &[Written]) -> BTreeMap<usize, Excuse> {
     output.iter().filter_map(|written| Some((written.index?, written.excuse()?))).collect()
 }
@@ -108,7 +108,7 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
     }
 }
 
-/// The excuse for a record that a leader has taken for a duplicate, and acknowledged without writing it. A coordinator that has lost its log
+/// The excuse for a record that a leader mistook for a duplicate, and acknowledged without writing it. A coordinator that has lost its log
 /// gives out an epoch again, so a batch can have the same sequence number as one from before the loss.
 fn reused_sequence(history: &History, index: usize) -> Option<Excuse> {
     let TransactionHistory { attempts, records, .. } = &history.transactions;
@@ -122,8 +122,8 @@ fn reused_sequence(history: &History, index: usize) -> Option<Excuse> {
     same.find_map(|earlier| history.lost_state(TRANSACTIONS_TOPIC, earlier.at, own.at))
 }
 
-/// The excuse for a transaction whose producer has had a rival with its transactional.id, and has outlived a loss of the coordinator's log.
-/// The coordinator may have forgotten that one has fenced the other, or have given both the same epoch.
+/// The excuse for a transaction whose producer shared its transactional.id with a second producer, if the coordinator lost its log in the
+/// meantime. The coordinator may have forgotten which of the two was fenced, or may have given both the same epoch.
 fn forgotten_rival(history: &History, attempt: &TransactionAttempt) -> Option<Excuse> {
     let (own, until) = (&history.instances[attempt.instance], attempt.commit_called_at?);
     let mut rivals = history.instances.iter().filter(|other| {
@@ -148,7 +148,7 @@ fn was_fenced(history: &History, attempt: &TransactionAttempt) -> bool {
 fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     let inputs = written(history, &[TOPIC, LEDGER]);
     let ambiguous = in_two_topics(&inputs);
-    // A record that was lost may be at the same offset again. Then the lost one counts, which comes last.
+    // A lost record may have been rewritten at the same offset. In that case we use the lost copy, which comes last in the list.
     let inputs: BTreeMap<_, _> = inputs.iter().map(|input| (input.id, input)).collect();
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
     for (record, id) in records.iter().filter_map(|record| Some((record, record.input?))) {
@@ -169,7 +169,7 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
                 [other.min(record.attempt), other.max(record.attempt)].map(|index| attempts[index].began_at);
             // A consumer whose position is no longer in the log may start again from the beginning.
             let was_reset = history.has_lost(input.topic, Some(input.id.partition), Duration::ZERO, until);
-            // The first transaction may have its results, while the coordinator has lost the part with its offsets.
+            // The first transaction may have committed its results, while the group coordinator lost its offsets.
             let excuse = history.lost_offset((input.topic, input.id.partition), from, until).or(interrupted
                 .contains_key(&other.min(record.attempt))
                 .then_some(Excuse::LostCoordinatorState));
@@ -228,14 +228,14 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
             && !read.contains(&id)
             && !history.may_be_removed(topic_id, id.partition, id.offset, at)
         {
-            // It may have been written to a used offset only after the pass.
+            // The record may have been written at a reused offset after the consumer had already read past it.
             let violation = format!("committed record was skipped: {name}: {written:?}");
             verdict.judge(Check::ReadCommitted, loss(Duration::MAX), Some(violation));
         }
     }
 }
 
-/// Whether the programs have done all the work that they owe.
+/// Whether the programs have done all the work that is expected of them.
 pub(crate) fn is_finished(history: &History) -> bool {
     let mut verdict = Verdict::default();
     check_end(history, &mut verdict);
@@ -360,7 +360,7 @@ fn is_owed(
 /// The excuse for an input that the processors have passed without a result.
 fn excuse_skipped(history: &History, input: &Written) -> Option<Excuse> {
     let rules = &history.transactions.rules;
-    // Offsets that name their topic can reach a new topic before the client knows of it (docs/limits.md).
+    // Offsets that are committed by topic name can be applied to a recreated topic before the client knows of it (docs/limits.md).
     if (!rules.has_v2 || rules.has_old_brokers) && input.is_below_stray_offset(history) {
         Some(Excuse::TopicRecreated)
     } else if rules.starts_at_beginning {

@@ -1,7 +1,7 @@
 //! Checks Milena's main promise: when a host dies, its clients move to the new leaders without waiting for `request.timeout.ms`.
 //!
-//! This is the only check of speed that fails a seed. It runs only in worlds where nothing else is wrong, because there no other cause can
-//! explain a delay.
+//! This is the only check of speed that fails a seed. It runs only for seeds in which nothing else is wrong, because only then no other
+//! cause can explain a delay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const CONSUMER_BACKOFFS: Duration = Duration::from_secs(3);
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let Some(failed_over_at) = history.failed_over_at else { return };
-    // By client and partition: when the record before has arrived. A backlog of small requests takes its time.
+    // By client and partition: when the previous record arrived. We allow for the time that a backlog of small requests needs.
     let mut arrivals = BTreeMap::new();
     let mut judge = |(client, partition, offset), ready_at: Duration, at: Duration, backoffs: Duration| {
         let before = arrivals.insert((client, partition), at).unwrap_or_default();

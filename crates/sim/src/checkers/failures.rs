@@ -1,7 +1,7 @@
 //! Checks the failures of records, with two rules.
 //!
-//! 1. In any world, a queued record fails only for a reason that can be seen from outside of the client: on the clock, in the calls of
-//!    its program, or on the wire.
+//! 1. Whatever the faults, a queued record fails only for a reason that can be seen from outside of the client: on the clock, in the calls
+//!    of its program, or on the wire.
 //! 2. A record does not fail at all if the cluster has worked for long enough, unless the record itself or its program is the cause.
 
 use std::collections::BTreeSet;
@@ -68,8 +68,8 @@ impl FailedRecord<'_> {
         self.has_reason(queued, TOPIC, machine.promises.retries, machine.promises.delivery_timeout)
     }
 
-    /// A record may also fail with its transaction or its producer. Whatever has ended those is judged by itself: another record here, and
-    /// an error of the program in `program_errors`.
+    /// A record may also fail with its transaction or its producer. The root cause is checked separately: here if it is another record, and
+    /// in `program_errors` if it is an error that the program got.
     fn has_reason_in_transaction(&self, queued: Queued) -> bool {
         let instance = &self.history.instances[queued.client as usize];
         let records = &self.history.transactions.records;
@@ -103,7 +103,7 @@ impl FailedRecord<'_> {
         let disconnects = history.disconnects.get(&id.producer).into_iter().flatten();
         let disconnects = disconnects.filter(|end| (queued.at..=at + LATENESS_MAX).contains(*end));
         let has_no_retries = sent.attempts.len() + disconnects.count() > retries as usize;
-        // It may have come with another batch or with another API, and have failed the whole producer or the whole topic.
+        // A permanent error may have come with another batch or with another API, and have failed the whole producer or the whole topic.
         let mut permanent =
             history.injected_into(id.producer, Duration::ZERO, at).filter(|error| !error.code.is_retriable());
         match (failure.kind, failure.code) {

@@ -73,7 +73,8 @@ fn check_generations(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// A member that is cut off may believe that it still has a partition. It really has it while its commits are accepted.
+/// Checks ownership by looking at commits. A member that is cut off may wrongly believe that it still owns a partition, so it counts as the
+/// owner only while its commits are accepted.
 fn check_commits(history: &History, verdict: &mut Verdict) {
     let events = &history.consumers.events;
     let mut commits: BTreeMap<Partition, Vec<SentCommit>> = BTreeMap::new();
@@ -143,7 +144,7 @@ fn judge_start(
     point: Point,
     sent: EventId,
 ) -> (Option<Excuse>, Option<String>) {
-    // It replaces the commits that were complete before it was sent.
+    // A commit supersedes those that were complete before it was sent.
     let newest = commits.iter().rfind(|commit| commit.is_accepted_before(sent));
     let sources = commits.iter().filter(|commit| {
         commit.point.offset == point.offset

@@ -10,7 +10,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
         // Check only leaders: a restarted follower may report an older high watermark.
         let of_leaders =
             seen.iter().copied().filter(|Watermark { broker, topic_id, partition, leader_epoch, .. }| {
-                // Without an epoch, the leader may have started again.
+                // Skip responses without a leader epoch, because the leader may have restarted between them.
                 *leader_epoch >= 0 && history.is_leader(*broker, *topic_id, *partition, *leader_epoch)
             });
         violations.extend(find_decreases(&format!("consumer {consumer}"), &of_leaders.collect::<Vec<_>>()));

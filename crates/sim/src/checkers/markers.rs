@@ -23,7 +23,7 @@ pub(super) enum TransactionState {
     Committed,
     Aborted,
     Open,
-    /// No log shows it: its marker is lost, or its coordinator has lost the transaction before it had a marker.
+    /// The logs do not show the outcome, because the marker was lost, or the coordinator lost the transaction before writing one.
     Unknown(Excuse),
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Written {
     /// Its index in the history, if a program with transactions has sent it.
     pub(super) index: Option<usize>,
     pub(super) transaction_state: TransactionState,
-    /// Whether a later leader has lacked it. If its marker was lost with it, its fate is still known.
+    /// Whether a later leader did not have the record. If its marker was lost with it, its fate is still known.
     pub(super) is_lost: bool,
 }
 
@@ -130,8 +130,8 @@ impl LogReader<'_> {
             }
         }
         for (producer_id, places) in open {
-            // A leader that has lost a marker takes the transaction for open. As in Kafka, it then appends further batches without
-            // verification, even those of a fenced producer. They hang like the records before them.
+            // A leader that has lost a marker believes that the transaction is still open. As in Kafka, it then appends further batches
+            // without verification, even those of a fenced producer. They hang like the records before them.
             let mut transaction_state = TransactionState::Open;
             for place in places {
                 if transaction_state != TransactionState::Unknown(Excuse::LostRecords) {
@@ -176,7 +176,7 @@ impl LogReader<'_> {
         };
         let lacks_own_marker = log.losses.iter().any(|loss| {
             let lost_from = loss.batches[0].header().base_offset;
-            // The loss that has taken the record itself has kept it together with its marker.
+            // If the record and its marker were lost together, the archive still has both, so that loss does not hide the outcome.
             let is_own_loss = written.is_lost && lost_from <= written.id.offset;
             !is_own_loss && lost_from <= offset && loss.batches.iter().any(is_later)
         });
@@ -203,9 +203,9 @@ fn forgotten_at(log: &ArchivedLog, batch: &RecordBatch) -> Option<Excuse> {
 
 /// The transactions whose result may have changed because their coordinator has lost its log, each with the time of that loss.
 ///
-/// A commit shows that all earlier transactions with its transactional.id have their markers, and markers are final. So a loss touches
-/// the transactions from the last commit before it until the first commit after it. It does not touch a program that starts later,
-/// because the coordinator has all of that program's state.
+/// A commit shows that all earlier transactions with its transactional.id have their markers, and markers are final. So a loss affects the
+/// transactions from the last commit before it until the first commit after it. It does not affect a program that starts later, because the
+/// coordinator has all of that program's state.
 pub(super) fn interrupted_attempts(history: &History) -> BTreeMap<usize, Duration> {
     let (attempts, mut interrupted) = (&history.transactions.attempts, BTreeMap::new());
     for lost_at in history.loss_times(TRANSACTIONS_TOPIC, None) {

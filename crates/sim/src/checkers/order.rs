@@ -27,7 +27,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let forgotten = || forgotten.iter().filter(|(id, _)| *id == topic_id).map(|(_, forgotten)| forgotten);
         let earlier = first_copies.insert((topic_id, record), place);
         if promises.is_idempotent || promises.retries == 0 || conditions.is_undisturbed {
-            // A leader that has forgotten the producer before the first copy knows that copy again.
+            // If the leader forgot the producer before the first copy, that is no excuse, because writing the first copy restored its
+            // state.
             let excuse = forgotten().find(|forgotten| forgotten.offset > earlier.unwrap_or(place).offset);
             let violation = earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
             verdict.judge(Check::Duplicates, excuse.map(|forgotten| forgotten.cause), violation);
@@ -38,8 +39,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let Some(queued) = sent.queued else { continue };
         let sequence = sequences.entry((topic_id, partition, record.producer, queued.client)).or_default();
         let excuse = if promises.is_idempotent || conditions.is_fault_free() {
-            // The first batch that such a leader accepts sets the sequence number that it expects next. If that batch was queued before
-            // this record, the leader protects the record's order again.
+            // The first batch that a leader accepts after forgetting the producer sets the sequence number that it expects next. If that
+            // batch was queued before this record, the leader protects the record's order again.
             let is_overtaken = |offset| sequence.first_order_from(offset) > Some(queued.order);
             // After a record has failed, the producer goes on in a new epoch. Only the memory of that epoch stops a delayed copy of the record.
             let has_failed = matches!(sent.outcome, Some((_, Outcome::Failed(_))));
@@ -76,7 +77,7 @@ struct Sequence {
 }
 
 impl Sequence {
-    /// The position in the order of queueing of the first record at or behind an offset.
+    /// The position in the order of queueing of the first record at or after an offset.
     fn first_order_from(&self, offset: i64) -> Option<u64> {
         let index = self.written.partition_point(|(written, _)| *written < offset);
         self.written.get(index).map(|(_, order)| *order)

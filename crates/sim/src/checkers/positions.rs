@@ -148,7 +148,7 @@ impl<'a> Track<'a> {
             }
             // The partition returns records and was not released, so this is a late copy of the request.
             Step::LookedUp(..) if self.has_listener && matches!(self.cursor, Cursor::Next(_)) => {}
-            // A late response to an earlier attempt is no new assignment.
+            // A late response to an earlier attempt does not indicate a new assignment.
             Step::LookedUp(_, sent) if self.shows_assignments && sent >= self.ownership.since => {
                 self.ownership = Ownership { since: id, ..Ownership::default() };
             }
@@ -309,7 +309,7 @@ impl<'a> Track<'a> {
         (!is_committed).then(|| "closed without a commit".to_owned())
     }
 
-    /// Whether the world or the settings explain an error of a poll.
+    /// Whether the injected faults or the settings explain an error of a poll.
     fn is_explained(&self, event: &ConsumerEvent, kind: ErrorKind, code: Option<ErrorCode>) -> bool {
         let Self { history, consumer, .. } = self;
         let is_static = consumer.setting("group.instance.id").is_some();

@@ -18,7 +18,7 @@ use crate::sim::client_clock_ms;
 /// Timers count whole milliseconds.
 const SLACK: Duration = Duration::from_millis(10);
 const SHUTDOWN_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The figures that the book gives for outages.
+/// The processor's timings during an outage of a dependency, as documented in the book.
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 const OUTAGES_IN_A_ROW: usize = 20;
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
@@ -68,7 +68,7 @@ enum Progress {
     FailedAt(Duration),
     /// Its dependency has failed, and its backoff ends at this time.
     UnavailableUntil(Duration),
-    /// It has used its attempts. A handler that was dropped at its timeout may have been dropped for another reason too.
+    /// The record's retries are exhausted. A handler that was dropped at its timeout may have been dropped for another reason too.
     Exhausted {
         is_certain: bool,
     },
@@ -435,7 +435,8 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Checks a call that has just started against the untried records that still wait. It compares no times, so it also holds under faults.
+    /// Checks a call that has just started against the untried records that still wait. The check does not depend on timing, so it also
+    /// holds under faults.
     fn check_fairness(&mut self, started: Partition, is_retry: bool) -> Judgement {
         // A record that ends the run begins the drains at once, but the processor reports that only after its turn.
         let may_be_stopping = self.gave_up_at == Some(self.stepped_at);
@@ -549,7 +550,7 @@ impl<'a> Model<'a> {
             if session.revoked_at.is_some() { rules.commit_timeout } else { SHUTDOWN_COMMIT_TIMEOUT };
         let release_at = deadline.max(session.revoked_at.unwrap_or_default()) + commit_timeout;
         ensure(rules.may_freeze || at <= release_at + SLACK, "drained beyond its deadline")?;
-        // A record that cannot be finished in time makes the later ones come again anyway.
+        // A record that cannot be finished in time causes all later ones to be redelivered anyway.
         let is_too_late = |work: &Work| match work.progress {
             Progress::FailedAt(at) => at + rules.pause >= deadline,
             Progress::UnavailableUntil(at) => at >= deadline,

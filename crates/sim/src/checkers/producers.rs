@@ -1,6 +1,6 @@
-//! Checks the promises of producers apart from the logs: deadlines, sizes, memory, and the recovery.
+//! Checks the guarantees of producers that cannot be seen in the logs: deadlines, size limits, memory use, and recovery after faults.
 //!
-//! `Conditions` decides what the settings and the world promise. The checkers of the logs use it too.
+//! `Conditions` decides which guarantees apply, given the run's settings and faults. The checkers of the logs use it too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,7 +34,8 @@ pub(crate) struct Place {
     pub(crate) is_lost: bool,
 }
 
-/// All committed records of the topic, also of its former incarnations. Those that are not lost are in the order of each log.
+/// All committed records of the topic, including those from before it was recreated. Apart from lost records, they are in offset order
+/// within each partition.
 pub(crate) fn places(history: &History) -> impl Iterator<Item = Place> {
     let logs = history.archive.logs_of(TOPIC);
     logs.flat_map(|((topic_id, partition), log)| {
@@ -48,12 +49,13 @@ pub(crate) fn places(history: &History) -> impl Iterator<Item = Place> {
     })
 }
 
-/// What has happened around a producer, as far as it takes promises away.
+/// The events of a run that void some of a producer's guarantees. Java's producer is the yardstick: ours may have trouble only where Java's
+/// would have had trouble too.
 pub(super) struct Conditions<'a> {
     pub(super) machine: &'a ProducerHistory,
-    /// Whether no request of Kafka's producer would time out or lose its connection.
+    /// Whether Java's producer would have got through this run without a timeout or a lost connection.
     pub(super) is_undisturbed: bool,
-    /// Whether a broker may refuse a batch of Kafka's producer.
+    /// Whether a broker might have rejected a batch from Java's producer.
     pub(super) may_be_refused: bool,
     pub(super) topic: TopicLimits,
 }
@@ -95,7 +97,7 @@ impl TopicLimits {
     }
 }
 
-/// An upper bound for a batch with this number of bytes in its records, also if a codec makes them larger.
+/// An upper bound for the encoded size of a batch whose records have `bytes` bytes. It holds even if compression makes them larger.
 pub(super) fn on_the_wire(bytes: usize) -> usize {
     bytes.saturating_add(bytes / 16 + 160)
 }

@@ -1,4 +1,4 @@
-//! Checks that the world explains the errors of the programs with transactions and in share groups.
+//! Checks that every error that a transactional program or a share consumer gets has a cause in the run's faults or settings.
 
 use std::time::Duration;
 
@@ -94,8 +94,8 @@ fn excuse(
     own: &Instance,
     found @ ProgramError { at, error }: &ProgramError,
 ) -> Option<Excuse> {
-    // As in Kafka, only the memory of a coordinator has the epoch before the last one. Without it, the coordinator cannot tell a repeated
-    // request or a transaction that has timed out from a replaced producer.
+    // As in Kafka, a coordinator keeps the previous epoch only in memory. Without it, the coordinator cannot tell a repeated request or a
+    // transaction that has timed out from a replaced producer.
     let needs_last_epoch = matches!(own.raised_from[..], [.., before, last] if before == last)
         || may_time_out_early(history, own);
     let is_from_former_coordinator =
@@ -137,7 +137,7 @@ fn excuse(
     }
 }
 
-/// The begin of the program's last transaction that has written records and was committed before `at`, or else the program's start. An
+/// The start time of the program's last transaction that has written records and was committed before `at`, or else the program's start. An
 /// error that the proxy has injected before then has had its effect.
 fn last_sound_at(history: &History, own: &Instance, at: Duration) -> Duration {
     let TransactionHistory { attempts, records, .. } = &history.transactions;

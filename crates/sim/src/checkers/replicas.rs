@@ -27,7 +27,7 @@ fn compare_batches(StoredLog { view, batches, .. }: &StoredLog, archived: &Archi
     let is_compacted = archived.compactable.is_some();
     for batch in batches.iter().filter(|batch| batch.header().base_offset < end) {
         let committed = archived.batch_at(batch.header().base_offset);
-        // A follower keeps what it has in the gap of a damaged leader.
+        // If a damaged leader has a gap in its log, a follower keeps the records that it has in that range.
         let mut lost = archived.losses.iter().flat_map(|loss| &loss.batches);
         if committed.is_none() && lost.any(|lost| is_same(lost, batch)) {
             continue;

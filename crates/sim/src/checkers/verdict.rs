@@ -12,14 +12,14 @@ use std::fmt;
 
 use crate::history::Excuse;
 
-/// A promise. It counts only the items for which the drawn settings make that promise.
+/// A guarantee that the simulation checks. An item counts only if the run's settings provide that guarantee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
     /// The result of a record is true.
     RecordResults,
     /// A record is in the log only once.
     Duplicates,
-    /// A record is not behind one that was sent after it.
+    /// A record does not come after one that was sent later.
     Order,
     /// A record is the same at `send`, in the log, and at `poll`.
     Content,
@@ -41,7 +41,7 @@ pub(crate) enum Check {
     Retention,
     /// A record has the result that its transaction's program was told.
     Transactions,
-    /// An input has at most one result, and is not passed without one.
+    /// An input record produces at most one result, and is never skipped without one.
     ExactlyOnce,
     /// A consumer with read_committed gets exactly the committed records.
     ReadCommitted,
@@ -57,7 +57,7 @@ pub(crate) enum Check {
     Runs,
 }
 
-/// For each check: how many items it has judged (`None`), and how many each excuse has taken from it.
+/// For each check: how many items it has judged (`None`), and how many were exempted by each excuse.
 #[derive(Debug, Default)]
 pub struct Tally(BTreeMap<Check, BTreeMap<Option<Excuse>, u64>>);
 
@@ -103,8 +103,8 @@ pub struct Verdict {
 impl Verdict {
     /// Counts one item, such as a record or a commit, and keeps its violation unless it has an excuse.
     ///
-    /// An event that touches an item counts as its excuse even if the item is in order, because the check could not have failed. Where
-    /// the excuse is an event between two items, such as two results of one input, it counts only if both exist.
+    /// An event that affects an item counts as its excuse even if the item is correct, because the check could not have failed. Where the
+    /// excuse is an event between two items, such as two results of one input, it counts only if both exist.
     pub(crate) fn judge(&mut self, check: Check, excuse: Option<Excuse>, violation: Option<String>) {
         *self.tally.0.entry(check).or_default().entry(excuse).or_default() += 1;
         self.violations.extend(violation.filter(|_| excuse.is_none()));

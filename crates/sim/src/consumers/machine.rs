@@ -18,7 +18,7 @@ use crate::process::Process;
 use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
 
-/// The usage patterns that the machine starts at a random time.
+/// The disturbances that the machine applies to its program at random times.
 const DISTURBANCES: [UsagePattern; 9] = [
     UsagePattern::Stalls,
     UsagePattern::Fails,

@@ -166,7 +166,7 @@ async fn run_reader(reading: Reading, mut reader: PartitionReader) {
     let program = &reading.program;
     let of = reader.topic_partition();
     let partition = partition_of(&of.topic, of.partition);
-    // The tiny records of a sleeping reader must not keep the responses with the busy partition in memory.
+    // A few tiny records that a sleeping reader has not read must not keep whole responses in memory, including the busy partition's data.
     let is_quiet = program.sim.plan.consumers.side_topic.is_some_and(|topic| topic.is_busy)
         && partition.0 == SIDE_TOPIC
         && partition.1 > 0;

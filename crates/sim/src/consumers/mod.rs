@@ -1,7 +1,8 @@
 //! Programs that read with Milena's public API, alone or in a group.
 //!
-//! Start with `reading.rs`, the loop of all but those with a `processor`. `standalone.rs` and `member.rs` build their consumers and end them. A `Program`
-//! records each step for the checkers. Each machine runs one program after the other, and disturbs them.
+//! Start with `reading.rs`, the main loop of all programs except those that use a `processor`. `standalone.rs` and `member.rs` build their
+//! consumers and end them. A `Program` records each step for the checkers. Each machine runs one program after the other, and disturbs
+//! them.
 
 mod listener;
 mod machine;
@@ -31,7 +32,7 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
         let is_set = |name| coordinator.settings.get(name).is_some();
         let expected = &mut sim.history().consumers.expected_errors;
         if is_set("group.max.size") || is_set("group.consumer.max.size") {
-            // The second one refuses the conversion of a group that is too large.
+            // The second error code is how the coordinator refuses the conversion of a group that is too large.
             expected.extend([ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::GROUP_ID_NOT_FOUND]);
         }
         // Like Kafka's, a new coordinator knows only the assignor that the group uses.

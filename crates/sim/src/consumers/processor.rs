@@ -185,7 +185,8 @@ impl Service {
     /// Whether max.poll.interval.ms is so short that the member can lose its partitions without any fault.
     fn has_short_rebalance_timeout(&self) -> bool {
         let (plan, own) = (&self.program.sim.plan, self.max_poll_interval());
-        // Half of it remains after a drain. Two commits and three heartbeats can follow, with round trips of up to 300 ms.
+        // Half of max.poll.interval.ms remains after a drain. Two commits and three heartbeats can follow, with round trips of up to 300
+        // ms.
         let may_revoke_late = plan.has_distant_links() && own / 2 < ms(5 * 300);
         // A rebalance can take the longest interval of any member, but JoinGroup times out 5 s after the member's own. A static member
         // then cannot rule out that it has missed a generation.
@@ -270,7 +271,7 @@ impl Service {
     fn receive(&self, records: &mut ConsumerRecords) {
         let partition = partition_of(&records.topic, records.partition);
         self.record(partition, WorkStep::Polled);
-        // The records share this copy of the name. Its address tells them from the same records in another poll.
+        // The records share this copy of the name. Its address distinguishes them from the same records in another poll.
         records.topic = Arc::from(&*records.topic);
         for record in records.iter().flatten() {
             let key = record.key.as_deref().map(|key| content_hash(Some(key), None, []));

@@ -22,7 +22,7 @@ use crate::sim::{Phase, Sim};
 /// How much later than its deadline a call may return.
 const DEADLINE_SLACK: Duration = Duration::from_millis(100);
 
-/// What the machine has prepared for the program.
+/// The disturbances that the simulated machine has scheduled for the program.
 #[derive(Debug, Default)]
 pub(super) struct PendingFaults {
     /// The next handler or callback needs this time.
@@ -91,7 +91,7 @@ impl Program {
         self.rng().time(Duration::ZERO, longest)
     }
 
-    /// Whether the program follows a usage pattern now, as it does once in `odds` times until all faults are healed.
+    /// Whether the program should use this usage pattern now. Until all faults are healed, it does so with a probability of 1 in `odds`.
     pub(super) fn follows(&self, usage_pattern: UsagePattern, odds: u64) -> bool {
         self.sim.phase() == Phase::Running
             && self.sim.plan.consumers.has(usage_pattern)

@@ -30,7 +30,7 @@ const WORKER_QUEUE: usize = 30;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Order {
     Stop,
-    /// Like `Stop`, and all is well: the consumer must commit and leave.
+    /// Like `Stop`, but in a healthy cluster, so the consumer must manage to commit and leave.
     StopWithoutFaults,
     Resubscribe,
     LookUp,

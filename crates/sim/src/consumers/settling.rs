@@ -7,12 +7,12 @@ use crate::history::{ConsumerId, ConsumerState, Partition, Point, Step};
 use crate::plan::{SIDE_TOPIC, TOPIC};
 use crate::sim::Sim;
 
-/// A member that its group has refused within this time has got an error that says why it does not work.
+/// A member that its group rejected within this time is allowed to be idle, because it has had an error that explains why.
 const REFUSAL_INTERVAL: Duration = Duration::from_secs(8);
 
 /// A consumer that has handled a record within this time makes progress. Small fetches and narrow links can make it slow.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(12);
-/// Consumers that need longer repeat their records for ever.
+/// The longest wait for slow consumers. One that needs longer is assumed to be reprocessing the same records forever.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3_000);
 
 /// Whether the run must wait for consumers that are slow.

@@ -1,3 +1,3 @@
-//! Faults of a group. Those of the coordinator hit it during a chosen request.
+//! Faults that target a consumer group. Coordinator faults strike during a chosen request.
 
 pub(crate) mod coordinator_faults;

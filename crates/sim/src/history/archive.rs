@@ -85,7 +85,7 @@ pub struct ForgottenProducer {
     pub cause: Excuse,
 }
 
-/// A log start offset that no replica has had before.
+/// An advance of the log start offset beyond that of any replica so far.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Removal {
     /// The time since the start of the run.
@@ -100,7 +100,7 @@ pub struct Removal {
     pub is_damage: bool,
 }
 
-/// A high watermark that has passed records with too few copies.
+/// A high watermark that moved past records that had too few copies.
 #[derive(Debug, Clone, Copy)]
 pub struct UnderReplicatedCommit {
     /// The time since the start of the run.
@@ -178,7 +178,7 @@ impl ArchivedLog {
         self.losses.is_empty() && !self.may_miss_tombstones
     }
 
-    /// Whether this is the last record of a key that still has older ones in `stored`. Compaction removes those first, so if such a
+    /// Whether this is the last record of a key whose older records are still in `stored`. Compaction removes those first, so if such a
     /// tombstone is missing, it was lost, for example with the end of a damaged segment.
     fn is_needed_by(&self, record: &Record, stored: &[RecordBatch]) -> bool {
         let (Some(compactable), Some(key)) = (&self.compactable, &record.key) else { return false };

@@ -36,7 +36,7 @@ impl ConsumerId {
 /// The index of an event in [`ConsumerHistory::events`]. It orders events that have the same time.
 pub type EventId = usize;
 
-/// An offset in one of the topics that have had a name.
+/// An offset with the id of its topic, which distinguishes a deleted topic from its replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Point {
     /// [`Uuid::ZERO`] if the offset can be of any topic with the name.

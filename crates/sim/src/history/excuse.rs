@@ -1,6 +1,6 @@
-//! [`Excuse`]: the reasons for which a checker may leave a record unjudged.
+//! [`Excuse`]: the reasons for which a checker may exempt a record from a check.
 
-/// An event after which Kafka itself does not keep a promise. It excuses only the records, commits and transactions that it has touched,
+/// An event after which Kafka itself does not keep a promise. It excuses only the records, commits and transactions that it has affected,
 /// never a whole run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
@@ -10,7 +10,7 @@ pub enum Excuse {
     ProducerBatchesRemoved,
     /// The partition has lost committed records, with a disk or in an unclean election.
     LostRecords,
-    /// The same has happened to the log of a coordinator, or the whole cluster was wiped.
+    /// A coordinator's log has lost committed records, or the whole cluster was wiped.
     LostCoordinatorState,
     /// The topic was deleted and created again.
     TopicRecreated,

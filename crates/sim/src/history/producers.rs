@@ -153,7 +153,7 @@ pub struct ProducerPromises {
     pub failover_time: Option<Duration>,
 }
 
-/// The properties of the world that a producer's promises depend on.
+/// The properties of the simulated environment on which a producer's guarantees depend.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProducerWorld {
     /// The number of machines with brokers.
@@ -201,7 +201,7 @@ pub struct ProducerHistory {
     pub queued: u64,
     /// The periods in which its process was stopped.
     pub freezes: Vec<RangeInclusive<Duration>>,
-    /// From when on each of its producers may give up its records, because the program has closed it.
+    /// The time from which each of its producers may give up its records, because the program has closed it.
     pub close_deadlines: BTreeMap<u32, Duration>,
     /// When a proxy or a broker has closed a connection because a request was too large.
     pub oversized_requests: Vec<Duration>,

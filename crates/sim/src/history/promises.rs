@@ -1,6 +1,8 @@
-//! What the world of a run promises. A checker asks here before it reports that something is missing.
+//! Determines which guarantees hold in a run, given its settings and faults. A checker asks here before it reports that something is
+//! missing.
 //!
-//! The methods for losses and removals report what has really happened. `checkers::durability` decides whether the world has allowed it.
+//! The methods for losses and removals report what has really happened. `checkers::durability` decides whether the settings and faults
+//! allowed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,7 +27,7 @@ pub struct StoredLog {
     pub batches: Vec<RecordBatch>,
 }
 
-/// The settings of the cluster, and the faults that take promises away. Times count from the start of the run.
+/// The settings of the cluster, and the faults that void some of its guarantees. Times count from the start of the run.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterHistory {
     /// By topic name: all settings that it has had, with the defaults.

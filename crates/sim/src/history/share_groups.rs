@@ -66,6 +66,6 @@ pub struct ShareHistory {
     pub locked: BTreeMap<(u32, Uuid, i32, i64), InputId>,
     /// The partitions that were added to a topic after the group had received one of its records, with their topic ids.
     pub added_partitions: BTreeSet<(Uuid, i32)>,
-    /// The acknowledgements that a client has sent without the word of its program.
+    /// The acknowledgements that a client has sent although its program never asked for them.
     pub unfounded: Vec<String>,
 }

@@ -53,7 +53,7 @@ pub(crate) async fn recreate(sim: &Sim, rng: &mut SimRng, until: Instant) {
     let current = || sim.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id);
     if let Some(id) = current() {
         while current() == Some(id) && Instant::now() < until {
-            // Before the call, because clients may notice the deletion before it returns.
+            // Record the deletion before the call, because clients may notice the deletion before it returns.
             sim.note_deleted_topic();
             ask(sim, controller(sim), |broker| broker.delete_topic(id, CALL_TIMEOUT)).await;
         }
