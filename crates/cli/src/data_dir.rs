@@ -37,7 +37,8 @@ pub(crate) fn foreign_file_error(error: &dyn std::error::Error) -> anyhow::Error
     anyhow!("{error}; choose a new directory with --data")
 }
 
-/// The default directory can be a part of a cloned repository. A link in it would let the broker overwrite any file of the user.
+/// Rejects symbolic links. The default data directory can be part of a cloned repository. A link in it would let the broker overwrite any
+/// file of the user.
 pub(crate) fn refuse_links(dir: &Path) -> anyhow::Result<()> {
     if dir == Path::new(DEFAULT)
         && running(dir).is_none()

@@ -153,7 +153,7 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
 /// The error with its causes. Leaves out a cause if the text already ends with it.
 pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
     let mut text = String::new();
-    // That cause is only a mark for the processor.
+    // Skip the marker that tells a processor about an outage, which means nothing to a user.
     let causes = error.chain().filter(|cause| !cause.is::<milena::Unavailable>());
     for cause in causes.map(|cause| describe(cause).replace('\n', " ")) {
         if text.is_empty() {

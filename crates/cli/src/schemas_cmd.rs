@@ -18,7 +18,8 @@ use crate::{Outcome, in_one_line, say, usage_error};
 
 /// The number of requests that `list` has in flight.
 const CONCURRENT_REQUESTS: usize = 8;
-/// Above the limits of registries. It keeps a wrong file, such as a device, from filling the memory.
+/// The size limit for a schema file, which is higher than that of any registry. It keeps a wrong file, such as a device, from filling the
+/// memory.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Result<Outcome> {
@@ -134,7 +135,7 @@ fn show(mut object: Value, title: &str, schema: &Schema, is_json: bool) -> anyho
         about.push_str(&format!(", --reference {name}={subject}:{version}"));
     }
     say(&about);
-    // Other users choose the text, and must not control the terminal with it.
+    // Other users wrote this text, so it must not be able to send control sequences to the terminal.
     let lines =
         schema.text.lines().map(|line| line.split('\t').map(printable).collect::<Vec<_>>().join("\t") + "\n");
     print(&lines.collect::<String>())

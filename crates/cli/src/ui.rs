@@ -27,7 +27,8 @@ use crate::{Outcome, data_dir, incident, os, say, usage_error};
 
 const KAFKA_PORT: u16 = 9092;
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
-/// With --brokers, a replica leaves the ISR and a leader returns after this time. Kafka's defaults do not fit a chart of one minute.
+/// With --brokers, a lagging replica leaves the ISR and a preferred leader is restored after this time. Kafka's defaults are too long for a
+/// chart that shows one minute.
 const REACTION_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcome> {

@@ -130,7 +130,7 @@ fn to_attributes(labels: &MetricLabels) -> Vec<KeyValue> {
     labels.iter().filter(|(name, _)| *name != "client_id").map(attribute).collect()
 }
 
-/// An attribute does not replace a label, so that a client cannot pass for another one.
+/// An attribute does not replace a label, so that a client cannot impersonate another one.
 fn add_attributes(labels: &MetricLabels, attributes: &[KeyValue]) -> MetricLabels {
     attributes.iter().take(ATTRIBUTES_MAX).fold(labels.clone(), |labels, KeyValue { key, value }| {
         let extended = match value {

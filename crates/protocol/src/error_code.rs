@@ -227,7 +227,7 @@ impl ErrorCode {
         self == Self::UNKNOWN_SERVER_ERROR || self.entry().is_none()
     }
 
-    /// Whose fault it is that a broker answers so: the request's, or the broker's own. An unknown code is the broker's.
+    /// Returns whether the request or the broker is to blame for this error. An unknown code is blamed on the broker.
     pub fn fault(self) -> Fault {
         match self.entry() {
             Some((_, Class::Fatal, _)) => Fault::Caller,

@@ -15,8 +15,8 @@ use crate::rng::SimRng;
 /// The value of a feature that is on.
 const ON: &str = "on";
 
-/// Features and settings that meet in the same code, by the ends of their names. Three of them would rarely be on together by chance, so
-/// half of the seeds have a theme.
+/// A theme is a set of features and settings that interact in the same code. They are listed by the suffixes of their names. Three of them
+/// would rarely be on together by chance, so half of the seeds have a theme.
 const THEMES: [(&str, &[&str]); 8] = [
     ("old-brokers", &["stale-metadata", "versions", "versions/Produce", "versions/Fetch", "topic-recreated"]),
     (
@@ -82,7 +82,7 @@ const THEMES: [(&str, &[&str]); 8] = [
 /// The least share of a theme's seeds that have each of its features, in percent.
 const THEME_PERCENT: u64 = 60;
 
-/// A plain world with only one kind of trouble.
+/// A simple kind of run with only one kind of fault.
 struct FocusedWorld {
     /// The name of its choice.
     name: &'static str,
@@ -92,7 +92,7 @@ struct FocusedWorld {
     faults: &'static [&'static str],
 }
 
-/// One host dies. A quick recovery is only promised in this world.
+/// One host dies. This is the only kind of run in which a quick recovery is required.
 const FAILOVER_WORLD: FocusedWorld =
     FocusedWorld { name: "failover-world", percent: 6, faults: &["faults", "fault/dead-host"] };
 
@@ -165,7 +165,7 @@ impl SeedChoices {
     pub fn new(seed: u64, forced: Forced) -> Self {
         let mut choices =
             Self { seed, forced: Arc::new(forced), theme: &[], focus: None, enabled: Arc::default() };
-        // A world that the caller has chosen must stay as it is.
+        // If the caller has forced some choices, do not replace them with a focused run.
         let is_chosen =
             choices.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
         choices.focus = [&FAILOVER_WORLD, &STALE_TOPIC_WORLD]
@@ -183,7 +183,7 @@ impl SeedChoices {
         self.focus.is_some_and(|world| world.name == FAILOVER_WORLD.name)
     }
 
-    /// Whether the run is long, with more brokers, clients and partitions. Most defects also show in small worlds, which cost much less.
+    /// Whether the run is long, with more brokers, clients and partitions. Most defects also show in small runs, which cost much less.
     #[must_use]
     pub fn is_large_world(&self) -> bool {
         self.has("large-world", 20)
@@ -262,7 +262,7 @@ impl SeedChoices {
         for setting in table {
             let name = format!("{owner}/{}", setting.name);
             let mut rng = self.stream("setting", &name);
-            // The tables with the far ends of ranges stay rare.
+            // The tables with boundary values stay rare.
             let least = if setting.percent >= 10 { self.least_percent(&name) * 100 } else { 0 };
             let is_drawn = rng.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
             if !self.is_fixed(&name).unwrap_or(is_drawn) {

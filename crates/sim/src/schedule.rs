@@ -124,7 +124,8 @@ impl Schedule {
                 break;
             }
             sleep_until(next_at).await;
-            // The numbers that one round takes depend on the cluster. They must not shift the next round.
+            // Fork the generator. How many random numbers a round uses depends on the cluster's state, and that must not change the next
+            // round.
             let mut rng = self.rng.fork();
             let lasts = self.duration(&mut rng).min(until.saturating_duration_since(Instant::now()));
             let broker = victim(&sim, &mut rng);

@@ -224,7 +224,7 @@ impl Sim {
         }
     }
 
-    /// Notes that a broker's disk may have lost records. With `leaves_gaps`, also others than the newest ones of a log.
+    /// Notes that a broker's disk may have lost records. With `leaves_gaps`, the loss is not limited to the newest records of a log.
     pub(crate) fn note_disk_loss(&self, broker: i32, leaves_gaps: bool) {
         self.observer.lock().forget_disk(broker);
         let cluster = &mut self.history().cluster;

@@ -1,7 +1,7 @@
-//! [`Statistics`]: how well the clients did over many seeds, and whether Milena's inventions helped them.
+//! [`Statistics`]: how well the clients did over many seeds, and whether the features that Java's client lacks helped them.
 //!
-//! None of this fails a seed. Of any two policies, each one loses in some world, if only because another request meets the fault. So a
-//! comparison says something only if it counts the wins as well as the losses.
+//! None of this fails a seed. Of any two policies, each does worse in some seeds, if only because the fault happens to hit a different
+//! request. So a comparison says something only if it counts the wins as well as the losses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,13 +47,13 @@ pub struct Statistics(BTreeMap<&'static str, Row>);
 #[derive(Debug, Default)]
 struct Row {
     values: Vec<u128>,
-    /// The seeds that did better with the inventions, and those that did worse.
+    /// The seeds that did better with Milena's additional features, and those that did worse.
     wins: Vec<u64>,
     losses: Vec<u64>,
 }
 
 impl Statistics {
-    /// Adds a run. `plain` is the same seed without the inventions, if that was run too.
+    /// Adds a run. `plain` is the same seed without Milena's additional features, if that was run too.
     pub fn add(&mut self, seed: u64, history: &History, plain: Option<&History>) {
         let own = measure(history);
         let plain = plain.map_or(own, measure);

@@ -8,7 +8,7 @@ use crate::settings::Property;
 /// The directory in which the image expects stores, and the files with their passwords.
 const SECRETS: &str = "/etc/kafka/secrets";
 
-/// Variables for Java and its log, without `KAFKA_`.
+/// The variables that configure the JVM and its logging rather than the broker, without their prefix `KAFKA_`.
 const NO_SETTINGS: [&str; 12] = [
     "GC_LOG_OPTS",
     "HEAP_OPTS",

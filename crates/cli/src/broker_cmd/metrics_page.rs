@@ -28,7 +28,8 @@ use crate::args::BrokerArgs;
 use crate::say;
 use crate::signals::Stop;
 
-/// Each connection may hold a page. A further one closes the oldest without a valid request, so that strangers cannot stop a scrape.
+/// The maximum number of connections, each of which may hold a rendered page in memory. At the limit, a new connection closes the oldest
+/// one that has sent no valid request, so that idle connections cannot block a scrape.
 const CONNECTIONS_MAX: usize = 4;
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.

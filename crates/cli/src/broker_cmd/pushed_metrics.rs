@@ -38,7 +38,8 @@ impl PushedMetrics {
         }
     }
 
-    /// A client without a lifetime is closed. Its gauges go at once, or its lag would be added to that of its successor.
+    /// Replaces a client's metrics. A client without a lifetime has closed, and its gauges are removed immediately. Otherwise its lag would
+    /// be added to that of its successor.
     fn replace(&mut self, client: Uuid, metrics: Metrics, lifetime: Option<Duration>, now: Instant) {
         self.bytes -= self.clients.remove(&client).map_or(0, |last| last.bytes);
         let metrics: Metrics = metrics

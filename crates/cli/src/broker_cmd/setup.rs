@@ -80,7 +80,7 @@ impl BrokerSetup {
             if is_known.map_err(usage_error)? {
                 settings.push(setting);
             } else {
-                // A stray line may be a part of a private key or a password.
+                // Print only what looks like a setting's name, because a stray line may be part of a private key or a password.
                 let is_name =
                     key.contains('.') && !key.contains(|c: char| c.is_uppercase() || "/+".contains(c));
                 ignored.insert(if is_name { key } else { "entries that are not settings".to_owned() });
@@ -169,7 +169,7 @@ impl ListenerOptions {
             }
         }
         if let Some(port) = self.port.filter(|port| is_first || *port == 0) {
-            // Another advertised port is one that the user forwards.
+            // If the advertised port differs from the listener's, the user is forwarding it, so leave it unchanged.
             listener.advertised_port = listener.advertised_port.filter(|port| *port != listener.bind.port());
             listener.bind.set_port(port);
         }

@@ -16,10 +16,11 @@ use crate::registry::{RegistrySettings, has_subject};
 use crate::{say, usage_error};
 
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(60);
-/// A member that gives up releases its records. After a few such deliveries, the share group would drop them.
+/// How long a share consumer waits for a registry that is down. It is long, because giving up releases the records, and after a few such
+/// deliveries the share group would drop them.
 const SHARE_REGISTRY_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// Further records that cannot be decoded are only counted.
+/// How many undecodable records are reported individually. Further ones are only counted.
 const REPORTED_FAILURES_MAX: u64 = 10;
 
 pub(super) struct RecordDecoder {
@@ -89,7 +90,7 @@ impl RecordDecoder {
     /// Decodes a record, or reports why it cannot be decoded.
     ///
     /// # Errors
-    /// The registry has failed. The caller must not pass the record.
+    /// The registry has failed. The caller must not skip the record.
     pub(super) async fn decode(
         &mut self,
         record: &ConsumerRecord,
@@ -153,7 +154,7 @@ impl PartDecoder {
             Err(error) => error,
         };
         out.json.clear();
-        // A list of the record's faults, so that a new kind of error stops the command.
+        // List the errors that are the record's fault explicitly, so that any new kind of error stops the command.
         let may_be_plain = match error.kind() {
             ErrorKind::NoSchema => true,
             // A key that is a small big-endian number also starts with the byte 0.

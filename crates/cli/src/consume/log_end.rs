@@ -1,4 +1,4 @@
-//! Ends `-e` in a partition whose log has no record at the end that the command waits for.
+//! Lets `-e` (exit at the end) finish a partition that will never deliver a record at the expected end offset.
 //!
 //! That happens after auto.offset.reset has moved the position, in a topic that was created again, and within an open transaction.
 

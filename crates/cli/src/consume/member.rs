@@ -101,7 +101,8 @@ fn subscribe(
     Ok(consumer)
 }
 
-/// A member waits for a missing topic or cluster without a limit. With `-e`, they are errors.
+/// Checks that the cluster and the topics exist. A group member normally waits for them indefinitely, but with `-e` their absence is an
+/// error.
 async fn check_topics(cluster: &Cluster, args: &ConsumeArgs) -> anyhow::Result<()> {
     let admin = client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?;
     for (topic, described) in admin.describe_topics(BTreeSet::from_iter(args.topics())).await? {

@@ -25,7 +25,8 @@ pub(super) struct Printer<'a> {
     sink: Sink,
     /// The number of records that may still be printed. 0 if the output was closed.
     remaining: u64,
-    /// Ends the process if the printer outlives a signal. A write then blocks, because a program such as `less` does not read.
+    /// Ends the process if the printer is still running some time after a signal. That happens when a write blocks because the reader, such
+    /// as `less`, is not reading.
     watchdog: JoinHandle<()>,
 }
 
@@ -92,7 +93,7 @@ impl<'a> Printer<'a> {
             let before_wait = || {
                 wanted[accepted..index].iter().for_each(ShareRecord::accept);
                 accepted = index;
-                // An ended lock would cost each record one of its deliveries.
+                // Keep the remaining records locked, because an expired lock would cost each of them a delivery attempt.
                 records[index..].iter().for_each(|record| record.keep_locked(registry_timeout));
             };
             is_open = is_open && self.decode(record, before_wait).await? && self.write(record)?;

@@ -39,7 +39,8 @@ pub(crate) struct Executor {
     cluster: Weak<EmbeddedCluster>,
     fsync: FsyncPolicy,
     journal: Mutex<FaultJournal>,
-    /// Has a receiver for each fault that is being applied, and so is not in the journal yet. A clean shutdown takes a while.
+    /// Has a receiver for each fault that is being applied, and so is not in the journal yet. Applying a fault can take a while, for
+    /// example for a clean shutdown.
     beginning_faults: watch::Sender<()>,
 }
 
@@ -206,7 +207,7 @@ impl Executor {
 
     async fn remedy(&self, cluster: &EmbeddedCluster, command: &Command) -> Result<(), ControlError> {
         let applied = apply(cluster, command).await;
-        // A scenario may have restarted the broker. Its kill is over then, although the command has failed.
+        // A scenario may have restarted the broker. The `kill` fault has then ended, even though our own restart fails.
         let is_running = matches!(command, Command::Restart { broker } if cluster.running().contains(broker));
         if applied.is_ok() || is_running {
             self.journal.lock().end_by(command);

@@ -34,7 +34,7 @@ fn settings(cluster: &EmbeddedCluster, user: &str, java: &ClientProperties) -> C
     ClientSettings {
         java: owned(java.iter().map(|(key, value)| (key, Some(value)))),
         librdkafka: owned(librdkafka.into_iter().chain([("ssl.ca.pem", cluster.ca_pem())])),
-        // It takes a CA only as a file or an `ssl_context`.
+        // kafka-python accepts a CA only as a file or an `ssl_context`.
         kafka_python: owned(shared.map(|(_, key, value)| (key, value))),
         login: mechanism.zip(password).map(|(mechanism, password)| Login {
             mechanism: mechanism.to_owned(),

@@ -4,7 +4,7 @@ use milena_broker::FaultGuard;
 use milena_control::{Command, ControlError, ReportedFault};
 use tokio::sync::watch;
 
-/// The journal keeps all active faults, and so many that have ended.
+/// The number of ended faults that the journal keeps, in addition to all active ones.
 const MAX_ENDED: usize = 100;
 const MAX_ACTIVE: usize = 1000;
 

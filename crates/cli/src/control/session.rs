@@ -20,7 +20,8 @@ use super::executor::{ControlResult, Executor};
 use super::hello::hello;
 use super::line_reader::{InputLine, LineReader};
 
-/// Further requests are refused. If the session stopped reading instead, it would miss a `cancel` and the end of its input.
+/// The maximum number of concurrent requests. Further ones are refused. If the session stopped reading instead, it would miss a `cancel`
+/// and the end of its input.
 const MAX_RUNNING: usize = 1000;
 /// How often `watch` looks for changes. This is the precision of its times.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -32,7 +33,7 @@ type Work = Pin<Box<dyn Future<Output = ControlResult> + Send>>;
 /// What the end of the input means.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum InputEnd {
-    /// The cluster continues. So does a scenario, which would otherwise leave brokers down.
+    /// Only the session ends. The cluster keeps running, and so does a scenario, because cancelling it could leave brokers down.
     EndsSession,
     EndsCluster,
 }
@@ -138,7 +139,7 @@ impl Session {
         Some(response_line(&self.running.remove(&task)?.id, result))
     }
 
-    /// A request that has finished is no error: its response may be on its way.
+    /// Cancels a request. It is not an error if the request has already finished, because its response may still be on its way.
     fn cancel(&self, id: &Value) -> ControlResult {
         for request in self.running.values().filter(|request| request.id == *id) {
             if !request.is_wait {

@@ -10,7 +10,7 @@ impl<T: Display> Display for Escaped<T> {
         self.0.to_string().chars().try_for_each(|character| match character {
             '&' | '<' | '>' | '"' | '\'' => write!(f, "&#{};", u32::from(character)),
             '\n' | '\t' => f.write_char(character),
-            // The second kind changes the direction of the text after it.
+            // Replace control characters, and the Unicode characters that change the direction of the text after them.
             '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
                 f.write_char(char::REPLACEMENT_CHARACTER)
             }

@@ -1,6 +1,6 @@
 //! The time line of a report: faults, leaders and the rate of each client, in rows with one time axis.
 //!
-//! Places are percentages, so the drawing fits each width, and its text keeps its size.
+//! Positions are percentages, so the drawing fits any width, and its text keeps its size.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -13,7 +13,7 @@ use crate::output::count;
 /// The maximum number of rows of each kind.
 const MAX_ROWS: usize = 36;
 const MAX_TICKS: u64 = 8;
-/// The style sheet has so many colours for brokers.
+/// The number of broker colours in the style sheet.
 const COLOURS: i32 = 5;
 
 pub(super) fn seconds(ms: u64) -> String {

@@ -1,4 +1,4 @@
-//! [`LineRecord`]: the record of a line, and why a line is none.
+//! [`LineRecord`]: the record of a line, and the reasons why a line can be invalid.
 
 use std::borrow::Cow;
 

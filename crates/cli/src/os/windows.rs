@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use tokio::signal::windows::{CtrlBreak, CtrlC, CtrlClose, ctrl_break, ctrl_c, ctrl_close};
 
-/// No event of the console makes all programs end cleanly: Java prints its threads after Ctrl-Break.
+/// Windows has no console event that makes every program shut down cleanly. For example, Java only prints a thread dump on Ctrl-Break.
 pub(crate) const HAS_SIGTERM: bool = false;
 
 /// The events of the console that stop a command. Receives all that arrive after its creation.

@@ -124,7 +124,7 @@ async fn encoder(
                 "the registry has no subject {subject}: add --schema FILE to register it, --subject to name another, or --raw=value"
             )
         }
-        // One file serves the topics with and without schemas.
+        // The same settings file may be used for topics with and without schemas.
         None => {
             say(&format!("the registry of -F has no subject {subject}: the values are sent unchanged"));
             return Ok(None);

@@ -1,4 +1,4 @@
-//! [`InputEnd`]: tells the real end of the input from one that a signal has caused.
+//! [`InputEnd`]: distinguishes the real end of the input from one that a signal has caused.
 
 use std::io;
 use std::time::Duration;
@@ -14,7 +14,8 @@ const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(250);
 /// The shortest sleep. The runtime delivers the signals that the process has received while it waits for timers.
 const TIMER_TICK: Duration = Duration::from_millis(1);
 
-/// Ctrl-C also kills the writer of a pipe, maybe within a line. The reader can see the end of the pipe before its own signal.
+/// Ctrl-C also kills the writer of a pipe, possibly in the middle of a line. This process can see the end of the pipe before it receives
+/// the signal itself.
 pub(super) struct InputEnd {
     /// [`Stop`] gets its signals from another task, which can be late on a busy machine.
     signals: StopSignals,

@@ -54,7 +54,7 @@ async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<
     for ((at, log), number) in logs.iter().zip(numbers.values()) {
         rows.push(json!({"topic": &*at.topic, "partition": at.partition, "start": log.start, "end": log.end, column: number}));
     }
-    // A total without a failed partition would be no upper limit.
+    // If a partition has failed, omit the total, because it would no longer be an upper bound.
     if !args.common.json && rows.len() > 1 && outcome == Outcome::Done {
         let total = numbers.values().copied().fold(0, i64::saturating_add);
         rows.push(json!({"topic": "(total)", column: total}));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::choices::{DrawnSettings, SeedChoices, Setting};
 use crate::plan::ms;
 
-/// The values with which a client can work in each world.
+/// The setting values with which a client must work, whatever else the seed chooses.
 pub(crate) const CLIENT: &[Setting] = &[
     Setting::not_drawn("bootstrap.servers", "the plan has the addresses"),
     Setting::not_drawn("client.id", "it is the name of the program"),
@@ -38,7 +38,7 @@ pub(crate) const CLIENT: &[Setting] = &[
     Setting::one_of("milena.address.family", &["any", "v4"]).percent(5),
 ];
 
-/// The ends of the ranges. A client with such a value may make no progress, but it keeps all its other promises.
+/// The boundary values of the settings. A client with such a value may make no progress, but all its other guarantees still hold.
 pub(crate) const EXTREME: &[Setting] = &[
     Setting::one_of("request.timeout.ms", &["0", "1", "20", "200", "2147483647"]).percent(20),
     Setting::one_of("retry.backoff.ms", NONE_OR_FOR_EVER).percent(15),
@@ -57,13 +57,13 @@ pub(crate) const EXTREME: &[Setting] = &[
 ];
 
 const INT_MAX: i64 = i32::MAX as i64;
-/// More than the longest round trip of a healthy network.
+/// The lowest request.timeout.ms to use, which is more than the longest round trip of a healthy network.
 const REQUEST_TIMEOUT_MIN: i64 = 1_000;
 const TIMEOUT_MAX: i64 = 30_000;
 /// Shorter pauses make a seed expensive.
 const BACKOFF_MIN: i64 = 10;
 const BACKOFF_MAX: i64 = 3_000;
-/// More than any response apart from its records.
+/// The lowest response size limit to use, which is more than any response apart from its records.
 const RESPONSE_MIN: i64 = 4 << 20;
 const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
 
@@ -84,7 +84,7 @@ pub(crate) fn draw(choices: &SeedChoices, name: &str, tables: &[&[Setting]]) -> 
 /// Draws the settings of [`CLIENT`].
 pub(crate) fn draw_common(choices: &SeedChoices, name: &str) -> DrawnSettings {
     let mut drawn = choices.settings(name, CLIENT);
-    // Without a new bootstrap, a client that has missed the replacement knows no broker that exists.
+    // Without a rebootstrap, a client that misses the replacement of all brokers would know only brokers that no longer exist.
     if drawn.get("metadata.recovery.strategy") == Some("none")
         && choices.enabled().contains_key("fault/all-replaced")
     {

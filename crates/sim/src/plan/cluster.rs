@@ -13,7 +13,7 @@ const NO_SECURITY: &str = "the simulation has no TLS, no logins and no ACLs";
 /// The records of the coordinators must fit into the default of max.message.bytes.
 const MESSAGE_MAX_BYTES_MIN: i64 = 8_192;
 
-/// Settings of brokers that take no promise away. No periodic task runs more often than every 20 ms, so that a seed stays cheap.
+/// Settings of brokers that do not weaken any guarantee. No periodic task runs more often than every 20 ms, so that a seed stays cheap.
 const BROKER: &[Setting] = &[
     Setting::one_of("auto.create.topics.enable", &["true"]),
     Setting::range("num.partitions", 1, 5),
@@ -50,7 +50,7 @@ const BROKER: &[Setting] = &[
     Setting::not_drawn("allow.everyone.if.no.acl.found", NO_SECURITY),
 ];
 
-/// Settings of logs that take no promise away.
+/// Settings of logs that do not weaken any guarantee.
 const LOG: &[Setting] = &[
     Setting::one_of("compression.type", &["uncompressed", "gzip", "snappy", "lz4", "zstd"]).percent(10),
     Setting::range("file.delete.delay.ms", 0, i64::MAX).percent(5),
@@ -239,7 +239,8 @@ impl ClusterPlan {
         drawn
     }
 
-    /// Turns the settings of a topic into defaults of the brokers. Also returns those with which other topics could not work.
+    /// Turns the settings of a topic into defaults of the brokers. Separately returns the settings that must stay on the topic, because
+    /// they would break other topics.
     pub(crate) fn split_defaults(&self, settings: &DrawnSettings) -> (DrawnSettings, DrawnSettings) {
         let (mut defaults, mut own) = (DrawnSettings::default(), DrawnSettings::default());
         for (name, broker_name) in setting_names().1 {

@@ -5,7 +5,7 @@ use crate::choices::{DrawnSettings, Setting};
 const INT_MAX: i64 = i32::MAX as i64;
 const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
 
-/// The values with which a consumer can work in each world.
+/// The setting values with which a consumer must work, whatever else the seed chooses.
 pub(crate) const CONSUMER: &[Setting] = &[
     Setting::range("fetch.min.bytes", 1, INT_MAX).percent(10),
     Setting::range("fetch.max.bytes", 0, INT_MAX).percent(40),
@@ -32,14 +32,15 @@ const OFFSET_RESETS: &[&str] = &[
     "by_duration:P99999D",
 ];
 
-/// The ends of the ranges. With them a consumer makes no progress, or it sends requests without a pause.
+/// The boundary values of the settings. With them a consumer makes no progress, or it sends requests without a pause.
 pub(crate) const CONSUMER_EXTREME: &[Setting] = &[
     Setting::one_of("fetch.min.bytes", &["0"]).percent(20),
     Setting::one_of("fetch.max.wait.ms", NONE_OR_FOR_EVER).percent(30),
     Setting::one_of("default.api.timeout.ms", NONE_OR_FOR_EVER).percent(30),
 ];
 
-/// The values with which a member can work in each world. `CoordinatorPlan::member_settings` makes them fit together.
+/// The setting values with which a group member must work, whatever else the seed chooses. `CoordinatorPlan::member_settings` makes them
+/// fit together.
 pub(crate) const GROUP: &[Setting] = &[
     Setting::not_drawn("group.id", "the program names its group"),
     Setting::one_of("group.protocol", &["consumer", "classic"]).percent(50),
@@ -57,7 +58,7 @@ pub(crate) const GROUP: &[Setting] = &[
 
 pub(super) const ASSIGNORS: &[&str] = &["range", "cooperative-sticky", "roundrobin", "sticky"];
 
-/// The ends of the ranges. With them a member cannot join or stay in its group, or it sends requests without a pause.
+/// The boundary values of the settings. With them a member cannot join or stay in its group, or it sends requests without a pause.
 pub(crate) const GROUP_EXTREME: &[Setting] = &[
     Setting::one_of("session.timeout.ms", &["2", "50", "45000", "2147483647"]).percent(25),
     Setting::one_of("heartbeat.interval.ms", &["1", "2147483646"]).percent(25),

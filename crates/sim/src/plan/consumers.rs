@@ -11,7 +11,7 @@ use crate::choices::{DrawnSettings, SeedChoices};
 /// A second topic, for unequal subscriptions and for much data.
 pub const SIDE_TOPIC: &str = "events";
 const GROUP_ID: &str = "billing";
-/// metadata.max.age.ms in a world in which only a routine refresh shows new partitions.
+/// The highest metadata.max.age.ms for seeds in which only a routine refresh shows new partitions.
 const REFRESH_INTERVAL_MAX: i64 = 10_000;
 /// How long a group may wait for a member with extreme settings.
 const EXTREME_RECOVERY: Duration = Duration::from_secs(60);
@@ -90,7 +90,7 @@ pub enum UsagePattern {
     IsCutOff,
 }
 
-/// The usage patterns with their names and their shares of the seeds.
+/// The usage patterns, each with its name and the percentage of seeds that have it.
 const USAGE_PATTERNS: [(UsagePattern, &str, u64); 13] = [
     (UsagePattern::WorksSlowly, "slow-handlers", 50),
     (UsagePattern::DropsFutures, "dropped-futures", 35),
@@ -119,7 +119,7 @@ pub struct ConsumerPlan {
     pub name: String,
     /// The settings. Those of a member have a group.id.
     pub settings: DrawnSettings,
-    /// Settings with the ends of their ranges. Some consumers have them, and run only for a short time.
+    /// Settings with boundary values. Some consumers have them, and run only for a short time.
     pub extreme: Option<DrawnSettings>,
     /// How the program gets its records.
     pub style: ReadStyle,
@@ -166,7 +166,8 @@ pub struct ConsumersPlan {
 /// The subscriptions in a run with two topics.
 pub(crate) const SUBSCRIPTIONS: [&[&str]; 3] = [&[super::TOPIC, SIDE_TOPIC], &[super::TOPIC], &[SIDE_TOPIC]];
 
-/// The first subscriptions of a crowded group, as indices of those. One member connects two groups that are otherwise independent.
+/// The first subscriptions of a crowded group, as indexes into `SUBSCRIPTIONS`. One member connects two groups that are otherwise
+/// independent.
 const CROWD: [usize; 6] = [1, 1, 2, 2, 2, 0];
 
 impl ConsumersPlan {
@@ -214,7 +215,8 @@ impl ConsumersPlan {
                 recovery_time += Duration::from_millis(age.unsigned_abs());
             }
             if has_faults && choices.has("wire/stale-metadata", 8) {
-                // A consumer that works asks for no metadata, and would never get one of the old responses.
+                // Force regular refreshes. Otherwise a working consumer would not ask for metadata, and would never get one of the stale
+                // responses.
                 settings.set(
                     "metadata.max.age.ms",
                     settings.number("metadata.max.age.ms").unwrap_or(100).min(100),

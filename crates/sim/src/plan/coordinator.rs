@@ -31,7 +31,8 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::not_drawn("group.consumer.max.assignment.interval.ms", LIMIT),
 ];
 
-/// The values of the settings above that are turned off. With Kafka's defaults, a run would mostly wait.
+/// The values to use for the settings above when the seed does not choose them. With Kafka's defaults, a run would spend most of its time
+/// waiting.
 const QUICK_DEFAULTS: [(&str, u64); 5] = [
     ("group.min.session.timeout.ms", 2_000),
     ("group.consumer.session.timeout.ms", 6_000),

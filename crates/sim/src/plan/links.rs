@@ -1,9 +1,9 @@
-//! The links of the clients' machines. They are no faults: also a run without faults can have them.
+//! The network links of the clients' machines. A slow or distant link does not count as a fault, so a run without faults can have one too.
 
 use super::Plan;
 use crate::choices::spread;
 
-/// The range of the size above which a proxy closes the connection. The end is the limit of Azure's Event Hubs.
+/// The range of the size above which a proxy closes the connection. The upper end is the limit of Azure's Event Hubs.
 const SIZE_LIMITS: (i64, i64) = (2_000, 1_046_528);
 
 impl Plan {

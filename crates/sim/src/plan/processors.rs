@@ -35,7 +35,7 @@ pub struct ProcessorPlan {
     pub database: Option<DatabasePlan>,
 }
 
-/// A database that is down and up in turn.
+/// A database that alternates between being down and up.
 #[derive(Debug, Clone, Copy)]
 pub struct DatabasePlan {
     /// The length of each outage, and of the time between two.

@@ -46,7 +46,7 @@ pub(crate) const PRODUCER: &[Setting] = &[
     Setting::range("milena.replication.timeout.ms", 0, 60_000).percent(10),
 ];
 
-/// The ends of the ranges that [`PRODUCER`] leaves out, because most values between them are alike.
+/// The boundary values that [`PRODUCER`] leaves out, because most values between them are alike.
 const ENDS: &[Setting] = &[
     Setting::one_of("linger.ms", &["2147483647"]).percent(1),
     Setting::one_of("batch.size", &["0", "0", "1", "2147483647"]).percent(10),
@@ -233,7 +233,7 @@ impl ProducerPlan {
         clients::recovery_time(&self.settings) + self.config.linger
     }
 
-    /// The same without the timeouts. `None` if the settings make the client wait for them.
+    /// Like `recovery_time`, but without waiting for timeouts. `None` if the settings make the client wait for them.
     #[must_use]
     pub fn failover_time(&self) -> Option<Duration> {
         let floor = self.config.client.suspicion_floor;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::clients::{self, CLIENT};
 use crate::choices::DrawnSettings;
 
-/// The settings that can prevent the work of a program, with values that allow it. Errors name these settings.
+/// The settings that can prevent the work of a program, with values that allow it. When one of them is the cause of an error, the error's
+/// text must name it.
 const LIMITS: [(&str, i64); 5] = [
     ("transaction.timeout.ms", 60_000),
     ("max.block.ms", 60_000),

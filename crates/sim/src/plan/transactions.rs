@@ -41,7 +41,7 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
 
 /// The settings that only a transactional producer has.
 const TRANSACTIONAL: &[Setting] = &[Setting::range("transaction.timeout.ms", 1_000, 20_000).percent(80)];
-/// With these, a producer commits nothing until its operator has read its errors.
+/// Boundary values with which a producer cannot commit, until the simulated operator reads its errors and corrects the setting.
 const TRANSACTIONAL_ENDS: &[Setting] =
     &[Setting::one_of("transaction.timeout.ms", &["0", "1", "30", "200", "900000", "900001"]).percent(5)];
 
@@ -56,7 +56,7 @@ const OUTPUT_SETTINGS: &[Setting] = &[
 
 /// The group of the processors.
 pub(crate) const PROCESSOR_GROUP: &str = "billing";
-/// How often a `TransactSession` renews its offsets in a quiet night (transactions_82).
+/// How often a `TransactSession` renews its offsets while it gets no input (transactions_82).
 pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The parameters of the transactions.

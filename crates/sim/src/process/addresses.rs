@@ -118,7 +118,8 @@ impl Addresses {
             .unwrap_or(Route::To(broker.into()))
     }
 
-    /// A producer that has queued no record may not know its cluster yet, and would be right to use the first one that answers.
+    /// Whether a broker's name now leads to another cluster. A producer that has queued no record may not know its cluster yet, and would
+    /// be right to use the first one that answers.
     fn is_taken_over(&self, broker: i32) -> bool {
         if self.sim.phase() != Phase::Running
             || !self.past(broker).any(|(_, change)| matches!(change, Change::TakenOver))

@@ -93,7 +93,7 @@ impl Link {
             *busy_until = now.max(*busy_until) + takes;
             *busy_until
         };
-        // Timers count whole milliseconds. The next bytes wait for the rest.
+        // Timers have a resolution of one millisecond, so the remainder is added to the wait of the next bytes.
         if let Some(until) = until.checked_sub(Duration::from_millis(1)).filter(|until| *until > now) {
             sleep_until(until).await;
         }

@@ -1,6 +1,6 @@
 //! [`Process`]: a program with Milena's clients on a simulated machine. It can freeze and crash.
 //!
-//! A request passes the process's `socket` with its `buffers`, the machine's `link`, a `proxy` and the network.
+//! A request travels through the process's `socket` with its `buffers`, the machine's `link`, a `proxy` and the network.
 
 mod addresses;
 mod buffers;

@@ -60,7 +60,8 @@ impl ProducerRecorder {
     /// The timeout of a batch that was sent counts from its youngest record (accumulator_65). That one was queued before the batch's first
     /// attempt, and before the awaited record could have expired in its queue.
     ///
-    /// A record in an open batch is dated by the driver, within 2 % of the timeout. If the process freezes first, that happens afterwards.
+    /// A record in an open batch gets its start time from the driver, up to 2 % of the timeout after `send`. If the process freezes before
+    /// that, the timeout starts only after the freeze.
     pub(super) fn note_end_of_wait(&self, call: &'static str, record: Option<RecordId>, from: Duration) {
         let setting = self.plan.config.delivery_timeout;
         let timeout = setting + setting / 50;

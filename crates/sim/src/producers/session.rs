@@ -91,7 +91,7 @@ impl Session {
     /// Notes that a call has not queued its record.
     pub(super) fn note_refused(&self, record: RecordId, error: &Error) {
         let _uncharged = AccountGuard::to_nobody();
-        // The error of `send_all` speaks for the earlier records too.
+        // The error of `send_all` covers the earlier records too.
         let failure = Failure { maybe_written: false, ..Failure::from(error) };
         self.recorder.note_outcome(record, Outcome::Failed(failure));
         self.end_if_fatal(error);
@@ -151,7 +151,7 @@ impl Session {
         if result.is_err() {
             return;
         }
-        // `close` has vouched for the records whose deliveries were dropped.
+        // A successful `close` confirms the records whose deliveries were dropped.
         let now = self.recorder.sim.now();
         for (record, sent) in &mut self.recorder.sim.history().sent {
             if record.producer == self.recorder.id

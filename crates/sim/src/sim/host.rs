@@ -54,9 +54,9 @@ pub enum Ending {
 /// What happens to the controller's UpdateMetadata requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Staleness {
-    /// They wait, and so do the new roles behind them.
+    /// The metadata updates are delayed, and so are the role changes that are queued behind them.
     Late,
-    /// They lose their topics. The broker then names itself as the leader of partitions that it refuses.
+    /// The metadata updates arrive without their topics. The broker then names itself as the leader of partitions that it refuses.
     Deaf,
 }
 

@@ -100,7 +100,7 @@ impl Observer {
 
 /// Handles a leader's report that it cannot check the sequence numbers of a batch.
 ///
-/// The report becomes an excuse only if the producer has written here before, and the leader had the right to forget that. A leader that
+/// The report becomes an excuse only if the producer has written here before, and the leader was entitled to forget that. A leader that
 /// forgets a producer without a cause has a bug, and the duplicates that follow must fail the seed.
 pub(super) fn note_forgotten_producer(
     sim: &Sim,

@@ -26,7 +26,7 @@ const WORK_TIMEOUT: Duration = secs(120);
 /// Programs that need longer repeat their work for ever.
 const RUN_TIME_MAX: Duration = secs(3_000);
 const PAUSE_MAX: Duration = secs(20);
-/// How long all processors are stopped after a quiet night.
+/// How long all processors are stopped after a long idle period.
 const DEPLOYMENT: Duration = secs(10);
 /// The largest metadata.max.age.ms of a program that works.
 const METADATA_MAX_AGE: Duration = secs(300);

@@ -68,7 +68,8 @@ async fn handle_batch(
         attempt.send(Sink::Batch(&batch), OUTPUT, Some(InputId::of(&record))).await?;
     }
     program.work().await;
-    // Habits from a loop without a session. They must not separate the offsets from the results.
+    // These are calls that a program would make out of habit from a plain consumer loop. They must not separate the offsets from the
+    // results.
     if program.has("rewinds-in-a-batch") {
         let _refused = control.rewind();
     }

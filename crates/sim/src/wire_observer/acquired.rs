@@ -91,7 +91,7 @@ pub(super) fn note_acknowledge(sim: &Sim, client: u32, request: &ShareAcknowledg
     }
 }
 
-/// Notes each acknowledgement that ends the deliveries of a record without the word of a program.
+/// Records each final acknowledgement that the client sends although its program never asked for it.
 fn note_acknowledgements(
     sim: &Sim,
     client: u32,

@@ -11,7 +11,7 @@ use milena_protocol::records::{Record, RecordBatches};
 use super::MAX_INFLATED;
 use crate::history::{History, ProduceAttempt, RecordId};
 
-/// After a shorter pause, the client does not read its sockets first.
+/// The shortest freeze after which the client must read its sockets before it sends.
 const NOTICE_TIME: Duration = Duration::from_millis(200);
 
 /// The records of a partition in a request, each with the index of this attempt.

@@ -1,7 +1,7 @@
 //! Puts the advice of the client's errors into the command's words.
 //!
-//! An error of the client prints its [`Advice`] for a Rust programmer, with methods and types. A user of the command has options
-//! instead. The test finds each text of the libraries that names Rust's API outside of an `Advice`.
+//! An error of the client prints its [`Advice`] for a Rust programmer, with methods and types. A user of the command has options instead.
+//! The test in this folder fails if any library message mentions Rust's API outside of an `Advice`.
 
 #[cfg(test)]
 mod tests;

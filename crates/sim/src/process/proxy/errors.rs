@@ -1,7 +1,7 @@
 //! The error codes that the proxy puts into responses.
 //!
-//! Any code can come in any response, with two exceptions, because no client could be right then: a false success, and a definite refusal
-//! of work that was done.
+//! Any code can appear in any response, with two exceptions that no client could handle correctly: a success for work that was not done,
+//! and a definite rejection of work that was done.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -256,7 +256,8 @@ impl ProxyConnection {
                     let is_repeat = self.proxy.passed.lock().contains(&work);
                     let code = codes.draw(api, is_repeat, &mut self.proxy.rng.lock());
                     if replace(code).is_some() {
-                        // A harmless request keeps the response's place in the order.
+                        // Send the broker a harmless request instead, so that the injected response keeps its place in the order of
+                        // responses.
                         let harmless =
                             encode_request(&ApiVersionsRequest::default(), 0, head.correlation_id, None);
                         return Ok(harmless.map_err(io::Error::other)?.to_bytes());

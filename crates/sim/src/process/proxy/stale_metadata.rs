@@ -12,7 +12,7 @@ use crate::rng::SimRng;
 /// The longest series of old responses. A client believes five in a row (metadata_64).
 const SERIES_MAX: u64 = 3;
 
-/// The longest series of true responses. The client needs some in a row to accept a change, and only then can an old one undo it.
+/// The longest series of up-to-date responses. The client needs some in a row to accept a change, and only then can an old one undo it.
 const TRUE_SERIES_MAX: u64 = 8;
 
 /// The client id and the body of a request. Each client gets only responses that it has had before.
