@@ -113,7 +113,7 @@ pub struct RequestHead {
     pub api_version: i16,
     /// The response has the same correlation id.
     pub correlation_id: i32,
-    /// The client id. `None` also if the API or the version is unknown and the header cannot be decoded.
+    /// The client id. It is `None` if the client sent null, or if the API or the version is unknown and the header cannot be decoded.
     pub client_id: Option<String>,
 }
 

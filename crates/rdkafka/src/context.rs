@@ -1,4 +1,4 @@
-//! [`ClientContext`]: the callbacks that all clients have, and their types. The modules in which rdkafka has them export them.
+//! [`ClientContext`]: the callbacks that all clients have, and their types. They are re-exported under the same paths as in rdkafka.
 
 use std::error::Error;
 

@@ -214,7 +214,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
             self.0.cluster.intercept(Intercept::on(ApiKey::from_i16(api.into())?).times(1), action).ok()
         });
         self.0.faults.lock().entry(MockFault::Requests(api.into())).or_default().extend(guards);
-        // The oldest intercept applies, so the one that changes all metadata must be the newest.
+        // Only the oldest matching intercept applies. Reinstall the one that rewrites all metadata, so that it does not hide the new ones.
         _ = self.0.change_metadata(|_| ());
     }
 

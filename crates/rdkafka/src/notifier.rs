@@ -111,7 +111,8 @@ impl Wake for Notifier {
 
 struct ThreadWaker {
     thread: Thread,
-    /// A callback can block inside another wait, and use up its `unpark`. The count shows that.
+    /// The number of wake-ups. A callback can block inside another wait and consume that wait's `unpark`, so the outer wait checks this
+    /// count.
     wakes: AtomicU64,
 }
 

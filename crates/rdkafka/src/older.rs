@@ -1,4 +1,5 @@
-//! The modules that differ in earlier versions of rdkafka. They are no Cargo features, so that one program can have several versions.
+//! The modules that differ in earlier versions of rdkafka. They are not selected by Cargo features, because one program may use several
+//! versions at once.
 
 /// Before 0.39, `config_map` returns another type.
 pub mod config {

@@ -43,7 +43,7 @@ impl Offset {
         NAMED_OFFSETS.iter().find(|named| named.0 == raw).map_or(plain, |named| named.1)
     }
 
-    /// Returns librdkafka's number. None for a negative offset, and for a tail without records.
+    /// Returns librdkafka's number. None for a negative offset, and for a tail of zero records.
     pub fn to_raw(self) -> Option<i64> {
         match self {
             Self::Offset(offset @ 0..) => Some(offset),
@@ -97,7 +97,7 @@ impl<'a> TopicPartitionListElem<'a> {
         self.partition.partition
     }
 
-    /// Returns this partition's result of the call that has returned the list.
+    /// Returns the result for this partition from the call that produced the list.
     pub fn error(&self) -> KafkaResult<()> {
         self.value.lock().error.map_or(Ok(()), |code| Err(KafkaError::OffsetFetch(code)))
     }

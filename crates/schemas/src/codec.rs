@@ -9,24 +9,25 @@ use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
 
-/// The size of a schema with all its references.
+/// The maximum size of a schema with all its references.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 1 << 20;
-/// The direct and indirect references of a schema.
+/// The maximum number of direct and indirect references of a schema.
 pub(crate) const REFERENCES_MAX: usize = 200;
-/// The nesting of data. Each level uses the caller's stack.
+/// The maximum nesting of data. Each level uses the caller's stack.
 pub(crate) const DEPTH_MAX: usize = 100;
-/// The length of a name in a schema. Parsers copy a namespace for each name in it.
+/// The maximum length of a name in a schema. Parsers copy a namespace for each name in it.
 pub(crate) const NAME_BYTES_MAX: usize = 500;
 /// The member of a JSON object that names its Protobuf message.
 pub(crate) const TYPE_KEY: &str = "@type";
 /// `{"@bytes": BASE64}` stands for a value without a JSON form, such as a string that is not UTF-8.
 pub(crate) const BYTES_KEY: &str = "@bytes";
-/// The same for the key of a map, which must stay a string.
+/// Marks a map key that is base64. A key must stay a string, so it cannot use the form `{"@bytes": BASE64}`.
 const BYTES_PREFIX: &str = "@bytes:";
 
 /// A parsed schema of one format. `message` is the path of a Protobuf message in its file; the other formats ignore it.
 pub(crate) trait Codec: Any + Send + Sync {
-    /// Finds the faults that do not hinder a reader. Registries have such schemas, so only new ones are checked.
+    /// Finds errors in the schema that do not prevent reading, such as a wrong default. Registries contain such schemas, so only new ones
+    /// are checked.
     fn check(&self) -> Result<()> {
         Ok(())
     }
@@ -130,7 +131,8 @@ pub(crate) fn unescape_key(key: &str) -> Cow<'_, [u8]> {
 
 /// Returns the float that is nearest to a JSON number, or `None` if the number is out of range.
 pub(crate) fn narrow_float(wide: f64) -> Option<f32> {
-    // Rounding twice goes wrong if the double lies exactly between two floats, as that of 7.038531e-26 does. Then its digits decide.
+    // Rounding twice goes wrong if the double lies exactly between two floats, as that of 7.038531e-26 does. In that case the float is
+    // parsed from the decimal digits.
     let is_halfway = wide.to_bits().trailing_zeros() == f64::MANTISSA_DIGITS - f32::MANTISSA_DIGITS - 1;
     let narrow = if is_halfway { wide.to_string().parse().ok()? } else { wide as f32 };
     (narrow.is_finite() == wide.is_finite()).then_some(narrow)

@@ -81,7 +81,8 @@ impl JsonDecoder {
                 print(schema, message, data, out).and_then(whole)
             }
             (Source::Local { schema, message, is_message_named }, Ok(framed)) => {
-                // Only Avro's data can begin with a 0. It has no id if it fits without one.
+                // A leading 0 usually marks a schema id, but Avro data can also begin with a 0. If the bytes fit the schema as they are,
+                // they have no id.
                 let may_be_bare = schema.format() == Format::Avro && !framed.has_header();
                 may_be_bare
                     .then(|| print(schema, message, data, out).and_then(whole).ok())
@@ -146,7 +147,7 @@ fn named_opening(name: &str, object: &[u8]) -> String {
     format!("{{\"{TYPE_KEY}\":{}{comma}", serde_json::Value::from(name))
 }
 
-/// A local schema may be the wrong one. Unread bytes show that.
+/// Fails if bytes were left unread, which is a sign that the schema is the wrong one.
 fn whole((info, unread): (SchemaInfo, usize)) -> Result<SchemaInfo> {
     match unread {
         0 => Ok(info),

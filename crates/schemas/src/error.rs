@@ -25,7 +25,7 @@ pub enum ErrorKind {
     InvalidSchema,
     /// The record has no schema id.
     NoSchema,
-    /// The data is cut, or does not fit its schema.
+    /// The data is truncated, or does not fit its schema.
     InvalidRecord,
     /// The schema has rules, or a keyword or pattern that the validator cannot use, or its format needs a feature of this crate.
     Unsupported,
@@ -48,7 +48,7 @@ struct Details {
 }
 
 impl Error {
-    /// Texts can quote data and schemas, which can be large.
+    /// The maximum length of an error message. Messages can quote data and schemas, which can be large.
     const TEXT_CHARS_MAX: usize = 2_000;
 
     #[cold]

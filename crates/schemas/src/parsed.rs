@@ -17,7 +17,7 @@ use crate::json::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::schema::Format;
 
-/// The libraries recurse for each level of a schema and each import, within the limits for these.
+/// The stack size of the parser's thread. The libraries recurse for each level of a schema and for each import, and both are limited.
 const PARSER_STACK_BYTES: usize = 16 << 20;
 
 /// A schema with its references resolved, and checked against the limits for size and depth. Cheap to clone.
@@ -92,7 +92,7 @@ impl ParsedSchema {
     /// Like [`from_file`](Self::from_file), but searches imports in these folders first, in their order, as `protoc -I` does.
     ///
     /// # Errors
-    /// The same as there. The error for a missing import lists the folders.
+    /// The same as for [`from_file`](Self::from_file). The error for a missing import lists the folders.
     #[cfg_attr(not(feature = "protobuf"), expect(unused_variables, reason = "only Protobuf has imports"))]
     pub fn from_file_with_includes(path: &Path, includes: &[PathBuf]) -> Result<Self> {
         let parse = || {
@@ -215,7 +215,7 @@ pub(crate) fn too_many_references() -> Error {
     Error::invalid_schema(format_args!("the schema has more than {REFERENCES_MAX} references"))
 }
 
-/// The caller's stack can be small. The thread also turns the panic of a library into an error.
+/// Runs a parser on its own thread, because the caller's stack can be small. The thread also turns a panic in a library into an error.
 pub(crate) fn on_parser_thread<T: Send>(
     format: Format,
     parse: impl FnOnce() -> Result<T> + Send,

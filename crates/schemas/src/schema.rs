@@ -105,7 +105,8 @@ impl Schema {
         self
     }
 
-    /// A rule can encrypt a field. Without it, a writer would leak the field, and a reader would return the cipher text.
+    /// Fails if the schema has rules, which this crate cannot apply. A rule can encrypt a field: a writer that ignored it would leak the
+    /// field, and a reader would return the ciphertext.
     pub(crate) fn refuse_rules(&self) -> Result<()> {
         let lists = self.rule_set.iter().filter_map(Value::as_object).flat_map(serde_json::Map::values);
         match lists.filter_map(Value::as_array).flatten().find(|rule| rule["disabled"] != true) {

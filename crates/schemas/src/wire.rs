@@ -127,7 +127,7 @@ impl<'a> Framed<'a> {
             let id = SchemaId::split_off(&mut rest)?;
             return Ok(Self { id, header: Some(header.slice_ref(rest)), payload: data });
         }
-        // Much data without a schema begins with a 1.
+        // The marker 1 is accepted only in a header, because data without a schema often begins with a 1.
         if data.first() != Some(&0) {
             return Err(no_schema());
         }

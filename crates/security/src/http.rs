@@ -43,7 +43,7 @@ pub struct HttpResponse {
     pub status: u16,
     /// The content.
     pub body: SecretBytes,
-    /// False if the content exceeds the request's limit. It is then cut.
+    /// False if the content exceeds the request's limit. It is then truncated.
     pub is_complete: bool,
 }
 
@@ -268,7 +268,7 @@ fn proxy_for(url: &Uri) -> Result<Option<Intercept>> {
     let Some(address) = variable("HTTPS_PROXY") else { return Ok(None) };
     let exceptions = variable("NO_PROXY").unwrap_or_default();
     let through = |proxy: &str| Matcher::builder().https(proxy).no(&exceptions).build().intercept(url);
-    // The matcher ignores an address that it cannot read. So a valid one decides whether the URL needs a proxy.
+    // The matcher ignores an address that it cannot read. So it is given a valid placeholder to find out whether the URL needs a proxy.
     if through("http://localhost").is_none() {
         return Ok(None);
     }

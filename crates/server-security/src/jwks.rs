@@ -79,7 +79,8 @@ impl JsonWebKeySet {
         let verifier = verifiers.first().ok_or_else(unsupported)?;
         let fits_no_key = || SecurityError::new("the token's signature does not match any key in the JWKS");
         let signature = if name.starts_with("ES") {
-            // DER drops leading zeros, so a signature of another size could pass. RFC 7518 fixes the size.
+            // RFC 7518 fixes the size of a signature. It is checked here because the conversion to DER drops leading zeros, which would let
+            // other sizes pass.
             if !matches!((name, token.signature.len()), ("ES256", 64) | ("ES384", 96) | ("ES512", 132)) {
                 return Err(fits_no_key());
             }

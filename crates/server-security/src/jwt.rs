@@ -40,7 +40,7 @@ impl<'a> Jwt<'a> {
         })
     }
 
-    /// Parses the claims, such as `sub` and `exp`. Check the signature first: parsed JSON can be 100 times its text.
+    /// Parses the claims, such as `sub` and `exp`. Check the signature first: parsed JSON can be 100 times larger than its text.
     ///
     /// # Errors
     /// The claims are not a JSON object.

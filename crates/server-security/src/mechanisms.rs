@@ -17,9 +17,9 @@ use milena_security::{Secret, SecurityError};
 use crate::scram_credential::{CredentialStore, ScramCredential};
 use crate::token_validator::TokenValidator;
 
-/// The broker keeps copies of the first SCRAM message while it waits for the second one.
+/// The size limit for a SCRAM message. It bounds the memory that the broker holds while it waits for the client's second message.
 const MAX_SCRAM_MESSAGE_BYTES: usize = 4 * 1024;
-/// A parsed extension needs far more memory than its text.
+/// Limits the number of extensions in an OAUTHBEARER message, because a parsed extension needs far more memory than its text.
 const MAX_BEARER_PARTS: usize = 128;
 /// Kafka's texts.
 const WRONG_PASSWORD: &str = "Authentication failed: Invalid username or password";

@@ -44,7 +44,7 @@ impl ServerTls {
         let verifier: Arc<dyn ClientCertVerifier> = if client_auth == SslClientAuth::None {
             WebPkiClientVerifier::no_client_auth()
         } else {
-            // Java would take the system's roots, and with them any certificate that can be bought.
+            // Without a trust store, Java would use the system's root CAs, and so accept any certificate that someone can buy.
             let Some(trusted) = truststore else {
                 bail!("ssl.client.auth needs ssl.truststore.location or ssl.truststore.certificates");
             };

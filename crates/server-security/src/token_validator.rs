@@ -89,7 +89,7 @@ impl TokenValidator {
         }
     }
 
-    /// Returns the user of a token, and its end in milliseconds since the Unix epoch. Errors contain no part of the token.
+    /// Returns the user of a token, and its expiry time in milliseconds since the Unix epoch. Errors contain no part of the token.
     pub(crate) fn validate(&self, text: &Secret, now_ms: i64) -> Result<(String, i64), SecurityError> {
         let require =
             |is_valid: bool, reason: &str| if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) };

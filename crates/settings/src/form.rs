@@ -181,7 +181,7 @@ impl<T> Choice<T> {
         Self { ignores_case: true, ..self }
     }
 
-    /// Errors have this text instead of the list of all names.
+    /// Sets the text that errors show instead of the list of all names.
     #[must_use]
     pub const fn expecting(self, expected: &'static str) -> Self {
         Self { expected: Some(expected), ..self }
@@ -294,7 +294,7 @@ impl<T, F: ValueForm<T>> ValueForm<Option<T>> for Optional<F> {
     }
 }
 
-/// Returns the items of a list with commas. Skips empty ones.
+/// Returns the items of a comma-separated list. Skips empty ones.
 pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }

@@ -114,7 +114,7 @@ pub enum StorageError {
         /// What is wrong.
         reason: &'static str,
     },
-    /// The log has lost the knowledge of a marker that was written while a batch was verified.
+    /// The log no longer remembers a transaction marker that was written while a batch was being verified.
     #[error("producer {producer_id}: its transaction may have ended while the batch was verified")]
     StaleVerification {
         /// The producer id.
@@ -138,7 +138,7 @@ pub enum StorageError {
         /// The end of the readable range.
         end: i64,
     },
-    /// A follower's append does not fit to the end of the log.
+    /// A follower's append does not start at the end of the log.
     #[error("unexpected offset {offset}: the log ends at {end}")]
     UnexpectedAppendOffset {
         /// The first offset of the append.

@@ -51,7 +51,7 @@ pub struct LogManagerOptions {
     pub producer_id_expiration_ms: i64,
     /// `num.recovery.threads.per.data.dir`: number of logs that are opened at the same time. With 1, logs are also closed one by one.
     pub recovery_threads: usize,
-    /// Number of written logs from which on a shutdown syncs the whole volume, instead of each file.
+    /// If at least this many logs were written to, a shutdown syncs the whole volume instead of each file.
     pub volume_sync_logs: usize,
     /// Written to `meta.properties` of a new directory, and compared with those of an existing one.
     pub meta_properties: MetaProperties,

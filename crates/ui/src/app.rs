@@ -1,6 +1,6 @@
 //! [`App`]: the state that all requests and background tasks share.
 //!
-//! Each field has its module here. The requests of the pages are outside, and share data only through it.
+//! Each field has its own submodule. The request handlers of the pages are in other modules, and share data only through `App`.
 
 pub(crate) mod cluster;
 pub(crate) mod diagnosis;

@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const LARGE_INTERVAL: Duration = Duration::from_secs(30);
 const LARGE_PARTITIONS: usize = 10_000;
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
-/// The client keeps the failures of its last attempts. It gets this time for new ones.
+/// How long the client gets to try connecting again, so that the reported failures are not those of older attempts.
 const RECONNECT_TIME: Duration = Duration::from_millis(1500);
 
 pub(crate) async fn poll_metadata(app: Arc<App>) {

@@ -40,7 +40,7 @@ pub struct ClusterConfig {
     pub description: String,
     /// The options with which a `milena` command uses this cluster.
     pub command_options: Vec<String>,
-    /// The way to its control port, if the cluster is embedded.
+    /// How to reach the control port, if the cluster is embedded.
     pub control: Option<ControlAccess>,
     /// The settings of the admin client, with bootstrap.servers.
     pub admin_settings: Vec<(String, String)>,
@@ -52,7 +52,7 @@ pub struct ClusterConfig {
     pub schema_registry: Option<SchemaRegistry>,
 }
 
-/// The way to the control port of an embedded cluster.
+/// How to reach the control port of an embedded cluster.
 #[derive(Clone, Debug)]
 pub struct ControlAccess {
     /// The directory that names the port. The port changes when the cluster restarts.

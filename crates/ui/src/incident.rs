@@ -1,4 +1,4 @@
-//! The play of `milena incident`, which has a cluster of its own.
+//! Runs `milena incident` for the page. It uses a separate cluster.
 
 use std::cell::RefCell;
 use std::sync::Arc;

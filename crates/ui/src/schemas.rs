@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::app::{App, AppState};
 use crate::http::{ApiError, ApiResult};
 
-/// The client's own timeout suits a service. A user would wait too long for it.
+/// Shorter than the client's default timeout, which suits a service but is too long for a user who waits for a page.
 pub(crate) const REGISTRY_TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_SUBJECTS: usize = 20;
 

@@ -106,7 +106,7 @@ impl BatchBuilder {
         index
     }
 
-    /// Like [`append`](Self::append), with the headers of a record that was read before the others.
+    /// Like [`append`](Self::append), but also forwards the headers of a consumed record, which come before the other headers.
     ///
     /// # Panics
     /// Like [`append`](Self::append).

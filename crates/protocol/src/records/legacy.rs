@@ -97,7 +97,7 @@ impl LegacyRecordBatch {
         self.message.attributes.timestamp_type()
     }
 
-    /// The messages, decoded one by one. Also checks their checksums, like Java's consumer.
+    /// The messages, decoded one by one. Also checks their checksums, as does Java's consumer.
     ///
     /// # Errors
     /// See [`RecordBatch::records`](super::RecordBatch::records).

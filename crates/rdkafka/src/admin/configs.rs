@@ -101,7 +101,7 @@ impl ConfigResource {
     }
 }
 
-/// The new settings of a resource. All others return to their defaults.
+/// The new settings of a resource. Settings that are not listed return to their defaults.
 pub struct AlterConfig<'a> {
     pub specifier: ResourceSpecifier<'a>,
     pub entries: HashMap<&'a str, &'a str>,

@@ -16,11 +16,11 @@ const EVENTS_MAX: usize = 10_000;
 
 pub(crate) enum ClientEvent {
     Statistics,
-    /// The reason for an error that the program gets only as a code.
+    /// The reason for an error that the program receives only as a code.
     Reason(String),
     /// The client continues with other brokers.
     BrokerFailure(RDKafkaError),
-    /// A consumer also returns this from its poll.
+    /// An error that a consumer's poll returns, in addition to running the callback.
     Failure(RDKafkaError),
     Commit(KafkaResult<()>, TopicPartitionList),
 }

@@ -118,7 +118,7 @@ impl NativeClient {
 impl Drop for NativeClient {
     fn drop(&mut self) {
         if self.events.process.is_forked() {
-            // The tasks and the mock brokers belong to threads of the parent.
+            // The tasks and the mock brokers belong to threads of the parent process.
             std::mem::forget((std::mem::take(self.tasks.get_mut()), self.mock.take()));
         }
     }

@@ -131,7 +131,7 @@ impl TrafficTotals {
             connects: broker.counters.connects.or(Some(0)),
             disconnects: broker.counters.disconnects.or(Some(0)),
             int_latency: Some(broker.queue_times.take()),
-            // A request is made only when the connection can take it.
+            // There is no output queue to measure, because a request is built only when the connection can send it.
             outbuf_latency: Some(Window::default()),
             rtt: Some(broker.round_trips.take()),
             throttle: Some(broker.throttle_times.take()),

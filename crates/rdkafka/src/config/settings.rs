@@ -7,11 +7,12 @@ use milena_core::config::{Compatibility, ConfigError, ProducerConfig};
 use super::NativeClientConfig;
 use crate::util::UNLIMITED;
 
-/// librdkafka starts without an address. This one never resolves (RFC 2606), and errors then show what is missing.
+/// A placeholder for a missing bootstrap.servers, which librdkafka allows. The name never resolves (RFC 2606), and tells the user what is
+/// missing when it appears in an error.
 const NO_BOOTSTRAP: &str = "bootstrap-servers-is-not-set.invalid";
 const MAX_IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
 
-/// The least buffer.memory. The limit of the program is checked before a record gets there.
+/// The minimum buffer.memory. The program's own limit is enforced earlier, before a record reaches that buffer.
 const BUFFER_MIN: usize = 32 << 20;
 
 impl NativeClientConfig {
@@ -107,7 +108,7 @@ impl NativeClientConfig {
     }
 }
 
-/// librdkafka accepts a protocol before the host, and no port.
+/// Normalizes an address. In librdkafka, it may have a protocol before the host, and the port is optional.
 fn host_and_port(address: &str) -> String {
     let address = address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/');
     if address.contains(':') && !address.ends_with(']') {

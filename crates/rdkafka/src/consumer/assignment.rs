@@ -16,7 +16,8 @@ use crate::topic_partition_list::NO_OFFSET;
 use crate::{Offset, Statistics};
 
 /// With librdkafka, the program applies each rebalance itself. So its assignment lags behind that of Milena's consumer, or is only a part
-/// of it. The lock around this makes a change atomic for polls and commits. It comes after that of a queue's decoder.
+/// of it. The lock around this makes a change atomic for polls and commits. In the lock order, it comes after the lock of a queue's
+/// decoder.
 pub(super) struct Assignment {
     core: ConsumerHandle,
     /// The partitions with their start offsets.

@@ -1,6 +1,6 @@
 //! The consumer whose polls block.
 //!
-//! [`ConsumerContext`] and the trait in `calls.rs` belong to it, because rdkafka's signatures make all three name each other.
+//! [`ConsumerContext`] and the trait in `calls.rs` are part of this module, because rdkafka's signatures make all three name each other.
 
 pub(super) mod calls;
 
@@ -44,8 +44,8 @@ pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Held by the poll that runs callbacks. No thread waits for it.
     callbacks: Mutex<()>,
     pub(super) is_assignment_lost: AtomicBool,
-    /// Whether the last callback has given an eager member no partitions. librdkafka revokes even such an assignment, so programs
-    /// can rely on the two callbacks taking turns. Milena's consumer instead has an empty revocation before each join.
+    /// Whether the last callback has given an eager member no partitions. librdkafka revokes even such an assignment, so programs can rely
+    /// on the two callbacks alternating. Milena's consumer instead has an empty revocation before each join.
     owes_empty_revocation: AtomicBool,
 }
 
@@ -193,7 +193,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         })
     }
 
-    /// A partition queue must not run the hooks instead: they often wait for the threads that read the partitions.
+    /// Reports that a rebalance is waiting for a poll of the main queue. A partition queue must not run the rebalance hooks itself, because
+    /// they often wait for the threads that read the partitions.
     #[cold]
     fn report_stalled_rebalance(&self) {
         let reason = "a rebalance waits for a poll of the main queue, and the member loses its partitions without it: \
@@ -321,7 +322,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         if self.client.is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
-        // After `unsubscribe`, the group must take its partitions back before the program can have its own.
+        // After `unsubscribe`, the group must take its partitions back before the program can assign partitions manually.
         let is_leaving = || {
             self.core.subscription.lock().is_empty()
                 && (self.core.group().is_member() || self.owes_empty_revocation.load(Ordering::Relaxed))

@@ -1,6 +1,6 @@
 //! Stores and commits offsets.
 //!
-//! Milena's consumer decides which offsets are stored. The commits start here, also the automatic ones, because each has a callback.
+//! Milena's consumer decides which offsets are stored. The commits start here, including automatic ones, because each has a callback.
 
 use std::sync::Arc;
 
@@ -36,13 +36,14 @@ impl ConsumerCore {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::Fatal));
         }
         let assignment = self.assignment.lock();
-        // A lost partition is in the program's assignment until its callback. A number is then accepted, and never committed.
+        // A lost partition stays in the program's assignment until its callback runs. Until then, storing a plain offset succeeds, but the
+        // offset is never committed.
         let is_accepted = assignment.partitions.contains_key(name)
             && (self.group().store_record(name, offset, origin.unwrap_or_default()) || origin.is_none());
         if is_accepted { Ok(()) } else { Err(KafkaError::StoreOffset(RDKafkaErrorCode::State)) }
     }
 
-    /// Returns the stored offsets, also those that were committed before: the coordinator may have others by now.
+    /// Returns the stored offsets, also those that were committed before: the coordinator may have different offsets by now.
     pub(super) fn stored_offsets(&self, assignment: &Assignment) -> KafkaResult<RecordOffsets> {
         let stored_of = |name: &TopicPartition| {
             Some((name.clone(), self.group().stored_offset(name, CommitTrigger::Call)?))

@@ -88,7 +88,8 @@ impl ConsumerCore {
 
     /// Returns the identity for the offsets in a transaction.
     ///
-    /// The coordinator accepts such offsets without a generation from any consumer. So a former member keeps its old one, and is fenced.
+    /// The coordinator accepts such offsets without a generation from any consumer. So a former member keeps sending its old generation,
+    /// which makes the coordinator reject its offsets.
     pub(super) fn group_metadata(&self) -> GroupMetadata {
         let current = self.control.group_metadata();
         if current.generation < 0 && self.is_managed() {
@@ -118,7 +119,7 @@ impl ConsumerCore {
         self.group().end_poll(engines::now(&self.control));
     }
 
-    /// Notes the recent polls. Wakes the waiting ones, so that they count at the next check.
+    /// Notes the recent polls. Wakes the polls that are waiting, so that they count at the next check.
     fn check_polls(&self) {
         if self.has_polled.swap(false, Ordering::Relaxed) {
             self.note_poll();
@@ -161,7 +162,7 @@ impl ConsumerCore {
         }
     }
 
-    /// Returns the next rebalance or error of the group. Otherwise that will wake the main queue.
+    /// Returns the next rebalance or error of the group. If there is none, the main queue is woken when one occurs.
     pub(super) fn group_event(&self) -> Option<GroupEvent> {
         self.stalled_checks.store(0, Ordering::Relaxed);
         let waker = Waker::from(Arc::clone(&self.events.notifier));

@@ -73,7 +73,7 @@ pub trait Message {
     /// Returns the value for changes in place.
     ///
     /// # Safety
-    /// The types of this crate have no conditions.
+    /// The implementations in this crate have no safety requirements.
     unsafe fn payload_mut(&mut self) -> Option<&mut [u8]>;
 
     /// Returns the topic's name.

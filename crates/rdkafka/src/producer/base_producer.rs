@@ -32,8 +32,8 @@ use crate::notifier::{Notifier, block_on};
 use crate::util::Timeout;
 use crate::{ClientConfig, IntoOpaque};
 
-/// How long a dropped [`ThreadedProducer`] waits for its records. rdkafka's thread takes 100 ms to end, and programs rely on that.
-/// It is below the least wait for metadata, so that a record without a broker is purged and does not time out.
+/// How long a dropped [`ThreadedProducer`] waits for its records. rdkafka's thread takes 100 ms to end, and programs rely on that. This
+/// timeout is shorter than the minimum wait for metadata, so that a record without a broker is purged and does not time out.
 const DROP_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// A producer whose callbacks run in [`poll`](Self::poll). Dropping it fails the records that are not delivered.
@@ -153,7 +153,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         }
         self.queue.end_reports();
         drop(reports);
-        // A thread that was woken meanwhile has not got the lock, and waits again.
+        // A thread that was woken in the meantime could not get the lock and has gone back to waiting, so wake it again.
         if self.polls().is_notified() {
             self.polls().notify();
         }

@@ -66,7 +66,7 @@ pub struct DeliveryFutureOf<D>(Arc<DeliverySlot>, PhantomData<fn() -> D>, milena
 impl<D: From<Delivery>> DeliveryFutureOf<D> {
     fn poll_result(&self, cx: &Context<'_>) -> Poll<Result<D, (KafkaError, OwnedMessage)>> {
         if self.2.is_forked() {
-            // The record is in the queue of the parent.
+            // The record is in the queue of the parent process.
             let error = KafkaError::MessageProduction(crate::error::RDKafkaErrorCode::Fatal);
             return Poll::Ready(Err((error, to_message(FutureRecord::<(), ()>::to("")))));
         }

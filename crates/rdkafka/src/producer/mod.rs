@@ -66,7 +66,8 @@ impl ProducerContext for DefaultProducerContext {
 /// The calls that all producers have. Those with a timeout block.
 pub trait Producer<C: ProducerContext<Part> = DefaultProducerContext, Part: Partitioner = NoCustomPartitioner>
 {
-    /// Returns the producer that does the work. A type of the program implements all other methods instead.
+    /// Returns the producer that does the work. If the application implements this trait for its own type, it overrides all the other
+    /// methods instead.
     #[doc(hidden)]
     fn base_producer(&self) -> &BaseProducer<C, Part> {
         panic!("a `Producer` of the program must implement all methods")

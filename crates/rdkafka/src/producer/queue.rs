@@ -259,7 +259,7 @@ impl ProduceQueue {
         loop {
             poll_fn(|cx| self.holding.poll(cx, || (!self.state.lock().held.is_empty()).then_some(()))).await;
             let changed = self.core().metadata().listen();
-            // The context may borrow, so only the program's polls can call its partitioner.
+            // The context need not be `'static`, so only the program's polls can call its partitioner.
             if has_partitioner {
                 self.polls.wake_by_ref();
             } else {

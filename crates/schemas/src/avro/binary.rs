@@ -3,7 +3,7 @@
 use crate::codec::{DEPTH_MAX, too_deep};
 use crate::error::{Error, Result};
 
-/// Nulls and empty records need no bytes, so a few bytes can claim billions of them.
+/// The limit for decoded values per input byte. Nulls and empty records need no bytes, so a few bytes can claim billions of them.
 const VALUES_PER_BYTE: usize = 8;
 const VALUES_MIN: usize = 1 << 16;
 

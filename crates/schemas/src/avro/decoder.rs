@@ -52,9 +52,10 @@ impl<'a, 'de> Decoder<'a, 'de> {
             .all(|node| (node.simple_name == name) == ptr::eq(node, self.node))
     }
 
-    /// Fails if the data is a named branch for which the Rust type does not stand.
+    /// Fails if the data is a named branch that does not correspond to the Rust type.
     ///
-    /// The fields cannot tell: `Option<Paid>` would also read the branch `Failed`, and a variant `Event` both `a.Event` and `b.Event`.
+    /// Matching fields are not enough. Otherwise `Option<Paid>` would also read the branch `Failed`, and a variant `Event` would read both
+    /// `a.Event` and `b.Event`.
     fn check_branch(&self, rust: &RustType) -> Result<()> {
         if !self.node.is_named() || self.branches.is_empty() {
             return Ok(());
@@ -152,7 +153,7 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             Kind::Map(value) => self.items(&nodes[*value], |items| visitor.visit_map(items)),
             Kind::Record(fields) => {
                 // Serde copies the data of an `untagged` enum into a private buffer, and then takes the first variant that fits. Only the
-                // name of the visitor tells that from a harmless type such as `serde_json::Value`.
+                // name of the visitor distinguishes this case from a harmless type such as `serde_json::Value`.
                 if self.branches.len() > 1 && type_name::<V>().contains("::ContentVisitor") {
                     self.check_distinct(has_field)?;
                 }
@@ -438,7 +439,8 @@ impl<'de> VariantAccess<'de> for Branch<'_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<()> {
-        // A name tells the program what has happened. A string or a number would only be lost.
+        // A variant without data may stand for a named type, because the name alone is informative. A string or a number would be silently
+        // lost.
         if self.decoder.node.is_named() { self.decoder.skip() } else { <()>::deserialize(self.decoder) }
     }
 

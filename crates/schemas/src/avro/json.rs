@@ -131,7 +131,7 @@ pub(super) struct Encoder<'a> {
     /// A default has the form of the specification: no text for logical types, and a character for each byte.
     is_in_default: bool,
     depth: usize,
-    /// Nested unions and defaults can need exponential time.
+    /// Limits the work of one conversion, because nested unions and defaults can take exponential time.
     steps_left: usize,
     limit: usize,
 }
@@ -325,7 +325,7 @@ enum Preference {
     Direct(Type),
     /// A text that is a symbol, a date, a decimal or NaN.
     Parsed,
-    /// Text is seldom meant as base64, nor a number as a decimal.
+    /// The last choice, because text is seldom meant as base64, and a number is seldom meant as a decimal.
     Bytes,
 }
 

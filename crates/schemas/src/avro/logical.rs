@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::binary::{Input, write_bytes, write_long};
 
-/// The conversion of a decimal needs quadratic time.
+/// The largest decimal that is converted. The conversion takes quadratic time.
 const DECIMAL_BYTES_MAX: usize = 512;
 pub(super) const SCALE_MAX: usize = 1_000;
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -29,7 +29,7 @@ pub(super) enum Logical {
         scale: usize,
     },
     BigDecimal,
-    /// In 16 bytes. A UUID in a string needs no conversion.
+    /// A UUID that is stored in 16 bytes. A UUID in a string needs no conversion.
     Uuid,
     Duration,
 }
@@ -77,7 +77,7 @@ impl Logical {
         }
     }
 
-    /// Returns `None` also if the text is more precise than the type.
+    /// Returns `None` if the text is invalid, or more precise than the type.
     pub(super) fn parse_number(self, text: &str) -> Option<i64> {
         let since_epoch = |civil: DateTime| civil.duration_since(EPOCH);
         // The library's parsers would drop the parts that their type lacks: an offset, a date or a time.
@@ -105,7 +105,7 @@ impl Logical {
         i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0)
     }
 
-    /// Returns `None` for bytes that are no value of this type.
+    /// Returns `None` for bytes that are not a value of this type.
     pub(super) fn print_bytes(self, bytes: &[u8]) -> Option<String> {
         match self {
             Self::Decimal { scale, .. } => print_decimal(bytes, scale),
@@ -127,7 +127,7 @@ impl Logical {
         }
     }
 
-    /// `size` is that of a `fixed`. Returns `None` also if digits would be lost.
+    /// `size` is that of a `fixed`. Returns `None` if the text is invalid or digits would be lost.
     pub(super) fn parse_bytes(self, text: &str, size: Option<usize>) -> Option<Vec<u8>> {
         match self {
             Self::Decimal { precision, scale } => {

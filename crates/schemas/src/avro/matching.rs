@@ -122,7 +122,7 @@ impl RustType {
         match self.fit(node).or(promotion)? {
             // For an enum, a unit variant stands for one symbol, and not for the branch.
             _ if self.avro.is_none() && node.type_of() == Type::Enum => None,
-            // `Refunded(Paid)` is not for the branch `Paid` if the union also has `Refunded`.
+            // `Refunded(Paid)` does not match the branch `Paid` if the union also has `Refunded`.
             Fit::TypeName(_) | Fit::ReusedContent if branches.iter().any(is_named) => None,
             fit => Some(fit),
         }

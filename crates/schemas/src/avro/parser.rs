@@ -12,7 +12,7 @@ use super::nodes::{Field, Kind, Node, NodeId, Nodes};
 use crate::codec::{check_name, parse_schema_json};
 use crate::error::{Error, Result};
 
-/// An alias or a forward reference needs only a few bytes in the schema, but it gets its own copy of a namespace.
+/// Limits the memory for aliases and forward references. Each takes only a few bytes in the schema, but gets its own copy of a namespace.
 const EXTRA_NAMES_MAX: usize = 5_000;
 
 /// The last text is the root. Each text can use the named types of the others.

@@ -12,7 +12,7 @@ use crate::codec::{output_limit, too_large};
 use crate::error::{Error, Result};
 
 thread_local! {
-    /// The buffers of the last conversion, for the next one.
+    /// The buffers of the last conversion, which the next one reuses.
     static BUFFERS: RefCell<(Vec<u8>, Vec<WrittenField>)> = const { RefCell::new((Vec::new(), Vec::new())) };
 }
 
@@ -90,7 +90,7 @@ impl<'a> Resolver<'a> {
             Some(Fit::Promotion(_)) if self.loss == Loss::Refused && !is_exact(from, to, *input)? => {
                 Err(mismatch(from, to))
             }
-            // Another unit or scale would change the value in silence.
+            // A different unit or scale would silently change the value.
             _ if has_other_unit(from, to) => Err(mismatch(from, to)),
             _ => Ok((from, to)),
         }
@@ -195,7 +195,8 @@ fn has_other_unit(from: &Node, to: &Node) -> bool {
     from.logical.zip(to.logical).is_some_and(|(from, to)| !from.has_meaning_of(to))
 }
 
-/// Whether the promotion of the value at `input` keeps it. The text "1.50" is not the bytes of that decimal.
+/// Whether promoting the value at `input` keeps its meaning. For example, the string "1.50" would become a different number as the bytes of
+/// a decimal.
 fn is_exact(from: &Node, to: &Node, mut input: Input<'_>) -> Result<bool> {
     match (&from.kind, &to.kind) {
         (Kind::Int | Kind::Long, Kind::Float) => {

@@ -221,7 +221,7 @@ impl<'a> Serializer for ValueWriter<'a> {
     #[inline]
     fn serialize_str(mut self, text: &str) -> Result<()> {
         match self.select(Type::String, "str")? {
-            // The text "1.50" is not the bytes of that decimal.
+            // The string "1.50" would become a different number if its bytes were written as a decimal.
             Kind::String | Kind::Bytes if self.node.logical.is_none() => {
                 write_bytes(text.as_bytes(), self.out);
             }
@@ -287,7 +287,7 @@ impl<'a> Serializer for ValueWriter<'a> {
         }
     }
 
-    /// A newtype stands for its content, unless a branch has its name: `Refunded(Paid)` is not for `Paid` in `[Paid, Refunded]`.
+    /// A newtype stands for its content, unless a branch has its name: `Refunded(Paid)` does not match `Paid` in `[Paid, Refunded]`.
     fn serialize_newtype_struct<T: Serialize + ?Sized>(mut self, name: Name, value: &T) -> Result<()> {
         if !self.schema.nodes.branches(self.node).any(|node| node.is_newtype(name)) {
             if self.variant.is_none() {
@@ -347,7 +347,7 @@ impl<'a> Serializer for ValueWriter<'a> {
 
 /// Writes the fields of a record, or the items of an array or a map.
 ///
-/// A struct can have its fields in another order than the schema. From the first field that comes too early, the fields are parked at
+/// A struct can have its fields in a different order than the schema. From the first field that comes too early, the fields are parked at
 /// the end of the output, each after its index and its length, and `finish` puts them in order. That needs no second buffer.
 pub(super) struct Members<'a> {
     schema: &'a OwnSchema<'a>,

@@ -19,7 +19,8 @@ use super::nodes::Type;
 use crate::error::{Error, Result};
 
 thread_local! {
-    /// The key is the address of the names of the variants, with the name of the type, because all instances of a generic enum share the former.
+    /// The enums that this thread has probed. The key is the address of the list of variant names, together with the name of the type,
+    /// because all instances of a generic enum share that list.
     static ENUMS: RefCell<BTreeMap<(usize, &'static str), Rc<RustEnum>>> = const { RefCell::new(BTreeMap::new()) };
     static PROBES: Cell<usize> = const { Cell::new(0) };
 }

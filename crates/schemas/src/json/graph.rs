@@ -12,7 +12,7 @@ use url::Url;
 use crate::codec::check_name;
 use crate::error::{Error, Result};
 
-/// Subschemas within each other, each of which uses the caller's stack.
+/// How deeply subschemas may be nested during a validation. Each level uses the caller's stack.
 const APPLIED_DEPTH_MAX: usize = 128;
 const NODES_MAX: usize = 50_000;
 

@@ -15,7 +15,7 @@ use crate::error::{Error, ErrorKind, Result};
 
 /// The URL of a schema without an `$id`.
 const ROOT_URL: &str = "registry:///milena-root-schema";
-/// The compiled size of all patterns. That of one pattern can be a million times its length.
+/// The maximum compiled size of all patterns together. A compiled pattern can be a million times larger than its text.
 const PATTERN_BYTES_MAX: usize = 64 << 20;
 
 /// A JSON Schema with its references.
@@ -23,7 +23,8 @@ pub(crate) struct JsonSchema {
     pub(crate) root: Value,
     pub(crate) references: Vec<(String, Value)>,
     graph: Graph,
-    /// A reader needs none. So it can read data whose schema has a pattern that Rust's regular expressions lack.
+    /// Compiled on first use. A reader does not validate, so it can read data whose schema has a pattern that Rust's regular expressions do
+    /// not support.
     validator: OnceLock<Result<(Schemas, SchemaIndex)>>,
 }
 
@@ -262,7 +263,7 @@ fn is_multiple(number: &Number, step: &Number) -> Option<bool> {
     Some(exponent >= step_exponent && rest == 0)
 }
 
-/// Reports the cause that is deepest in the data. Of the branches of a `oneOf`, that is mostly the intended one.
+/// Reports the cause that is deepest in the data. Of the branches of a `oneOf`, that is usually the intended one.
 fn mismatch(error: &ValidationError<'_, '_>) -> Error {
     let (mut open, mut deepest) = (vec![error], None::<&ValidationError<'_, '_>>);
     while let Some(error) = open.pop() {

@@ -162,7 +162,7 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
     match descriptor.syntax.as_deref() {
         None | Some("proto2" | "proto3") => {}
         Some("editions") => return Err(no_editions()),
-        // The library panics while it makes this error.
+        // This is checked here because the library panics when it tries to report it.
         Some(other) => return Err(Error::invalid_schema(format_args!("unknown syntax `{other}`"))),
     }
     let (own_type, bytes) = (descriptor.descriptor(), descriptor.encode_to_vec());

@@ -12,12 +12,12 @@ use tokio::sync::watch;
 use super::worker::{Worker, stopped};
 use crate::error::{Error, ErrorKind, Result};
 
-/// Many records with the same unknown id cause only one request in this time.
+/// How long an error is cached, so that many records with the same unknown id cause only one request.
 const ERROR_LIFETIME: Duration = Duration::from_millis(500);
 const ENTRIES_MAX: usize = 1_000;
 /// For the texts of the schemas.
 const BYTES_MAX: usize = 16 << 20;
-/// Most programs have few topics and schemas. These are found without a hash and without an atomic write.
+/// Most programs have few topics and schemas, so this many entries can be looked up without hashing and without an atomic write.
 const FIRST_ENTRIES: usize = 4;
 
 /// A value in a cache.
@@ -113,7 +113,7 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
         self.loads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// If the cache is full, arbitrary entries make room.
+    /// If the cache is full, arbitrary entries are evicted.
     fn insert(&self, key: K, value: Arc<V>) {
         let mut loads = self.lock();
         loads.remove(&key);

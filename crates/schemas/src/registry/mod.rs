@@ -26,7 +26,7 @@ use crate::parsed::{ParsedSchema, check_size, too_many_references};
 use crate::schema::{Format, Reference, Schema, SchemaVersion, Version};
 use crate::wire::SchemaId;
 
-/// Each level of references uses the stack of the task.
+/// The maximum depth of references. Each level uses the stack of the task.
 const REFERENCE_DEPTH_MAX: usize = 32;
 
 /// The client of a schema registry, with a cache. Cheap to clone: create one, and share it.
@@ -47,7 +47,7 @@ struct Shared {
 pub(crate) struct KnownSchema {
     /// `None` if it was found by its GUID, and the registry has not sent the number.
     pub(crate) number: Option<i32>,
-    /// An id never gets another schema, so this error is kept.
+    /// A parse error is cached too, because the schema of an id never changes.
     pub(crate) parsed: Result<ParsedSchema>,
 }
 
@@ -209,7 +209,7 @@ impl SchemaRegistry {
     /// # Errors
     /// [`ErrorKind::NotFound`], or [`ErrorKind::Refused`] if another schema refers to the version.
     pub async fn delete(&self, subject: &str, version: Option<Version>, permanent: bool) -> Result<Vec<i32>> {
-        // After the soft delete, `latest` is another version.
+        // After the soft delete, `latest` would refer to a different version, so the permanent delete uses the number.
         let version = match self.send_delete(subject, version, "").await {
             Ok(deleted) if permanent => {
                 version.and(deleted.first().copied().map(Version::Number)).or(version)
@@ -236,7 +236,7 @@ impl SchemaRegistry {
         deleted.map_err(in_subject(subject))
     }
 
-    /// Returns the level that counts for a subject, such as `BACKWARD`: its own, or else that of the registry.
+    /// Returns the level that applies to a subject, such as `BACKWARD`: its own, or else that of the registry.
     ///
     /// # Errors
     /// The registry cannot be asked.

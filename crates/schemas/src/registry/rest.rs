@@ -72,7 +72,7 @@ impl Rest {
             }
             HttpClient::new(url, ssl, *connect_timeout, *read_timeout).map_err(invalid)
         };
-        // Without a source, the credentials that are set count.
+        // If no source is configured, whichever credentials are set are used.
         let source = (given.bearer_source.or(given.basic_source))
             .or(given.issuer_url.as_ref().map(|_| CredentialSource::OAuth))
             .or(given.token.as_ref().map(|_| CredentialSource::StaticToken))
@@ -217,7 +217,7 @@ fn interpret<T: DeserializeOwned>(
             return Err(failure(ErrorKind::Unavailable, &format!("is not available: {reason}")));
         }
         (404, Some(40401..=40499)) => ErrorKind::NotFound,
-        // A read has no other valid refusal, so its record must not get the blame.
+        // A registry has no other reason to refuse a read, so the error must not be blamed on the record.
         _ if method == "GET" => return Err(not_a_registry()),
         (409, Some(_)) => ErrorKind::Incompatible,
         (422, Some(42201)) | (413, _) => ErrorKind::InvalidSchema,

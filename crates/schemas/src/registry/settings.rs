@@ -20,7 +20,7 @@ pub(crate) enum SubjectStrategy {
     TopicRecord,
 }
 
-/// The settings that keys and values have each.
+/// The settings that exist once for keys and once for values.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PartSettings {
     pub(crate) strategy: SubjectStrategy,

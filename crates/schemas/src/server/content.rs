@@ -40,7 +40,7 @@ impl Content {
             Some(printed) => printed.into(),
             None => serde_json::from_str(&self.schema).unwrap_or_else(|_| Value::from(&*self.schema)),
         };
-        // The schemas of other writers of the topic have passed no limit.
+        // A schema that another program wrote to `_schemas` has not been checked against the limits.
         if self.format() == Format::Avro && self.schema.len() <= SCHEMA_BYTES_MAX {
             canonicalize_avro(&mut text, "");
         }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use crate::error::Error;
 
-/// A message may repeat a part of the request.
+/// The maximum length of an error message, which may quote a part of the request.
 const MAX_MESSAGE_CHARS: usize = 8000;
 
 pub(super) type ApiResult<T> = Result<T, ApiError>;

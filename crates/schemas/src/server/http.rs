@@ -25,7 +25,7 @@ use super::api::ApiRequest;
 use super::error::{ApiError, ApiResult};
 use super::store::Store;
 
-/// A further connection closes the oldest one without a request.
+/// Beyond this number, a new connection closes the oldest idle one.
 const MAX_CONNECTIONS: usize = 256;
 const MAX_HEAD_BYTES: usize = 64 << 10;
 const MAX_BODY_BYTES: usize = 4 << 20;
@@ -35,7 +35,7 @@ const MAX_BUFFERED_BYTES: usize = 128 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// The first one is the default. A browser sends none of them to another site without asking that site first.
+/// The accepted content types; the first is the default. A browser needs a CORS preflight request to send any of them to another site.
 const MEDIA_TYPES: [&str; 4] = [
     "application/vnd.schemaregistry.v1+json",
     "application/vnd.schemaregistry+json",
@@ -55,7 +55,8 @@ pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
     let private_host = listener.address.ip().is_loopback().then(|| listener.advertised_host.clone());
     let server =
         Arc::new(Server { store, memory: Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)), private_host });
-    // The mark of a connection has one more owner while a request is handled.
+    // Each connection has a reference-counted marker. The count is higher while a request is handled, which shows that the connection is
+    // busy.
     let (mut connections, mut oldest_first) = (JoinSet::new(), VecDeque::<(AbortHandle, Arc<()>)>::new());
     loop {
         let Ok(stream) = listener.accept().await else {

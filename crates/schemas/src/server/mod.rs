@@ -14,7 +14,7 @@
 //! # }
 //! ```
 //!
-//! A request passes `http` (connections and limits) and `store` (the topic `_schemas`). The function `api::respond` then makes the
+//! A request goes through `http` (connections and limits) and `store` (the topic `_schemas`). The function `api::respond` then makes the
 //! response from the `state`, without I/O. If it returns records too, the store writes them before the response is sent.
 
 mod api;

@@ -42,7 +42,7 @@ pub(super) enum Key {
     ClearSubject {
         subject: Option<String>,
     },
-    /// With a subject, its value keeps the highest id. Other registries ignore both.
+    /// A record that changes no schema. If it has a subject, its value stores the highest schema id. Other registries ignore it.
     Noop {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         subject: Option<String>,
@@ -92,7 +92,7 @@ pub(super) struct State {
     subjects: BTreeMap<String, BTreeMap<i32, Entry>>,
     /// The values of [`Key::Config`] and [`Key::Mode`], without their `subject`.
     pub(super) settings: HashMap<Key, Map<String, Value>>,
-    /// It never decreases, because clients keep schemas by their ids.
+    /// The highest schema id so far. It never decreases, because clients cache schemas by id.
     pub(super) last_id: i32,
     sizes: HashMap<Key, usize>,
     pub(super) bytes: usize,

@@ -64,7 +64,8 @@ impl Store {
         let mut has_open_write = self.has_open_write.lock().await;
         self.logs.ensure_topic(TOPIC, &TOPIC_SETTINGS).await.map_err(store_error)?;
         if *has_open_write {
-            // After this record, the open one is in the state or will never be. Otherwise two schemas could get one id.
+            // Once this no-op is written, an earlier write with an unknown outcome has either appeared or never will. Without that, two
+            // schemas could get the same id.
             self.write(&[Key::Noop { subject: None }.record(None)]).await.map_err(store_error)?;
             *has_open_write = false;
         }
@@ -113,13 +114,13 @@ impl Store {
     /// Applies the new records of the topic, also those of other writers. Waits for a leader, without holding the lock.
     async fn catch_up(&self) -> Result<(), ClusterError> {
         loop {
-            // In this order, the end is not before the known position.
+            // The position is read before the end offset, so that the end cannot appear to be behind it.
             let known = self.view.read().await.position.clone();
             let (id, end) = self.logs.end(TOPIC).await?;
             let from = match &known {
                 Some((known_id, next)) if *known_id == id && *next == end => return Ok(()),
                 Some((known_id, next)) if *known_id == id && *next < end => *next,
-                // The topic is new, or an unclean election has cut it.
+                // The topic is new, or an unclean election has truncated it.
                 _ => 0,
             };
             let records = self.logs.read(TOPIC, from).await?;

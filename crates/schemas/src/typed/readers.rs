@@ -81,7 +81,8 @@ impl<P: ReadState> Readers<P> {
         Box::pin(self.wait_for(framed.id)).await.and_then(|reader| read(&reader)).map_err(fail)
     }
 
-    /// Many programs log an error and go on with the next record. So a registry that is down is no error, until `max_wait` has passed.
+    /// Waits for a schema while the registry is down, for up to `max_wait`. An immediate error would lose records, because many programs
+    /// log an error and continue with the next record.
     async fn wait_for(&self, id: SchemaId) -> Result<Arc<Reader<P>>> {
         let (started_at, mut pause) = (Instant::now(), FIRST_PAUSE);
         loop {
@@ -147,8 +148,9 @@ macro_rules! deserializer_methods {
         /// denies the request, with a warning in the log. It can be dropped at any time.
         ///
         /// # Errors
-        /// The record is at fault: it is null, has no schema id or an unknown one, is cut, or does not fit `T`. Or its schema is invalid,
-        /// or has rules. Only after [`max_wait`](Self::max_wait), an error can be [unavailable](crate::Error::is_unavailable).
+        /// The record is at fault: it is null, has no schema id or an unknown one, is truncated, or does not fit `T`. Or its schema is
+        /// invalid, or has rules. The error is of the kind [unavailable](crate::Error::is_unavailable) only after
+        /// [`max_wait`](Self::max_wait) has passed.
         #[inline]
         pub fn value<T: $($bound)+>(&self, record: &impl $crate::typed::readable_record::ReadableRecord) -> impl Future<Output = Result<T>> + Send {
             self.readers.read(record, Part::Value, Self::decode)

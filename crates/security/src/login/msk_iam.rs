@@ -23,7 +23,7 @@ pub struct AwsKeys {
     pub secret_access_key: Secret,
     /// Only temporary credentials have one.
     pub session_token: Option<Secret>,
-    /// The end of temporary credentials. A token ends with them.
+    /// When temporary credentials expire. A token expires with them.
     pub expires_at: Option<SystemTime>,
 }
 

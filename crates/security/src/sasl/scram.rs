@@ -13,7 +13,8 @@ use crate::error::{Result, SecurityError, bail};
 use crate::hash::{Hash, random_bytes};
 use crate::secret::{Secret, SecretBytes};
 
-/// With fewer iterations a false broker could guess the password quickly. With more it could keep a thread busy.
+/// The iteration counts that a client accepts. With fewer, a fake broker could guess the password quickly. With more, it could keep a
+/// thread busy.
 const ITERATIONS: RangeInclusive<u32> = 4096..=1_000_000;
 /// Marks the login with a delegation token (KIP-48).
 const TOKEN_EXTENSION: &str = "tokenauth=true";

@@ -72,7 +72,7 @@ fn parse_point(bytes: &[u8]) -> Option<PublicKey> {
     PublicKey::from_sec1_bytes(bytes).ok().filter(|_| bytes.first() == Some(&UNCOMPRESSED))
 }
 
-/// Returns `None` if this is no key of P-521.
+/// Returns `None` if this is not a P-521 key.
 pub(super) fn load_key(key: &PrivateKeyDer<'_>) -> Option<Arc<dyn SigningKey>> {
     let key = match key {
         PrivateKeyDer::Pkcs8(key) => SecretKey::from_pkcs8_der(key.secret_pkcs8_der()).ok()?,

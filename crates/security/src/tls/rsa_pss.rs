@@ -86,7 +86,7 @@ impl SignatureVerificationAlgorithm for PssVerifier {
     }
 }
 
-/// Returns `None` if this is no RSA-PSS key that TLS can use.
+/// Returns `None` if this is not an RSA-PSS key that TLS can use.
 pub(super) fn load_key(key: &PrivateKeyDer<'_>, provider: &dyn KeyProvider) -> Option<Arc<dyn SigningKey>> {
     let PrivateKeyDer::Pkcs8(key) = key else { return None };
     let [_version, algorithm, numbers, ..] = sequence(key.secret_pkcs8_der())?[..] else { return None };

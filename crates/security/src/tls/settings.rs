@@ -180,7 +180,7 @@ impl StoreSettings {
             (None, None) => Ok(None),
             (Some(_), Some(_)) => bail!("{file_key} and {pem_key} are both set: remove one"),
             (None, Some(pem)) => parse(pem.expose()).map(Some).map_err(|error| error.context(pem_key)),
-            // The error of a missing file would print the key.
+            // The setting contains the key itself instead of a path. A "file not found" error would print it.
             (Some(path), None) if path.to_string_lossy().contains("-----BEGIN") => {
                 bail!("{file_key} is PEM and not a path: use {pem_key}")
             }

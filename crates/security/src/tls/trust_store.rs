@@ -87,7 +87,7 @@ impl TrustStore {
             let chain = RefusedChain { role, own: fields, intermediates, roots, algorithms: self.algorithms };
             return Err(chain.explain(&error));
         }
-        // webpki ignores keyUsage. Java checks it, and only it keeps the key of a real CA out of handshakes.
+        // webpki ignores keyUsage. Java checks it, and this check is all that prevents the key of a real CA from being used in a handshake.
         if fields.is_ca() == Some(true) && !fields.can_sign_handshakes() {
             return Err(refusal(
                 "it belongs to a CA, and its keyUsage lacks digitalSignature: use a certificate that this CA has issued",

@@ -27,7 +27,7 @@ pub struct ProcessorPlan {
     pub has_dead_letters: bool,
     /// Its drain timeout, in percent of the longest one that is allowed.
     pub drain_percent: u32,
-    /// The longest time of a usual handler.
+    /// The handler sleeps for a random time of up to this long for each record.
     pub work_time: Duration,
     /// The share of the calls that fail, panic, or take longer than max.poll.interval.ms, in tenths of a percent.
     pub faults_per_mille: u64,

@@ -34,10 +34,10 @@ pub enum FsOperation {
 /// Which unsynced data survives a power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CrashPlan {
-    /// None: the disk has exactly the synced data.
+    /// No unsynced data survives.
     DropUnsynced,
-    /// Some, like on a real disk: a prefix of each file's unsynced data, possibly with zeros at its end, and the first few of the unsynced
-    /// changes to directories. The seed decides.
+    /// Some unsynced data survives, as on a real disk: a prefix of each file's unsynced data, possibly with zeros at its end, and the first
+    /// few of the unsynced changes to directories. The seed decides.
     Torn(u64),
 }
 
@@ -305,7 +305,7 @@ impl FileSystem for FaultyFileSystem {
                 pending.push(operation);
                 continue;
             }
-            // Earlier changes belong to the directory that goes, and not to a later one with its name.
+            // Earlier changes belong to the directory that is being renamed or removed, and not to a later one with its name.
             if let NameOperation::Rename(gone, _) | NameOperation::Remove(gone) = &operation {
                 for earlier in pending.extract_if(.., |earlier| earlier.is_in(gone)) {
                     durable.apply(&earlier);

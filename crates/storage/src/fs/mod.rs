@@ -311,7 +311,7 @@ pub(crate) struct StagedFile {
 
 impl StagedFile {
     pub(crate) fn write(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<Self> {
-        // Not the name of `write_file_atomically`, which a flush may use meanwhile.
+        // The temporary name differs from that of `write_file_atomically`, which a concurrent flush may use.
         let mut name = path.as_os_str().to_owned();
         name.push(".staged.tmp");
         let staged = Self { path: path.to_owned(), temporary: name.into() };

@@ -12,8 +12,8 @@
 //! # Write-back errors of a closed file
 //!
 //! The operating system may fail to write a page to disk after the handle was closed. Linux stores that error in the inode, and reports it
-//! to the first `fsync` of any handle, also of one that was opened later (since 4.17, see "errseq" in the kernel's documentation). So the
-//! next sync of a file that was closed meanwhile fails as it should. The error is lost only if Linux evicts the inode before that sync.
+//! to the first `fsync` of any handle, even one that was opened later (since 4.17, see "errseq" in the kernel's documentation). So the next
+//! sync of a file that was closed meanwhile fails as it should. The error is lost only if Linux evicts the inode before that sync.
 //!
 //! [`FsyncPolicy::EveryBatch`](crate::FsyncPolicy::EveryBatch) is not affected, because it syncs each batch right after the write. The
 //! other policies guarantee nothing for the time between write and sync, and recovery checks the CRC of each batch.

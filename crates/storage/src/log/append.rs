@@ -143,8 +143,8 @@ impl Log {
     /// Adds an epoch that starts at the log end offset. A new leader must call it even if it appends nothing: otherwise followers with
     /// records of an epoch in between would not truncate them (Kafka: `UnifiedLog.maybeAssignEpochStartOffset`).
     ///
-    /// Call it at each start of a leadership, because epochs without records are not written to the file. A truncation that removes no
-    /// records still removes such an epoch.
+    /// Call it whenever the broker becomes the leader, because epochs without records are not written to the file. A truncation that
+    /// removes no records still removes such an epoch.
     pub fn assign_leader_epoch(&self, leader_epoch: i32) {
         self.shared.leader_epochs.write().assign(leader_epoch, self.log_end_offset());
     }
@@ -219,8 +219,9 @@ impl Log {
         })
     }
 
-    /// The base offset for a new segment. It is the log end offset, because recovery takes a gap between two segments for lost data. Only
-    /// if a follower of a compacted log gets a batch so far ahead that an index entry cannot address it, the segment starts at the batch.
+    /// The base offset for a new segment. It is the log end offset, because recovery takes a gap between two segments for lost data. The
+    /// exception is a follower of a compacted log that gets a batch too far ahead for an index entry to address: its segment starts at that
+    /// batch.
     fn next_segment_base(&self, first: &BatchHeader, last: &BatchHeader) -> i64 {
         let end = self.log_end_offset();
         let is_near = first.base_offset.saturating_sub(end) <= MAX_GAP_IN_SEGMENT

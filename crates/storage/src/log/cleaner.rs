@@ -399,7 +399,7 @@ fn group_segments_by_size(segments: Vec<Arc<LogSegment>>, config: &LogConfig) ->
 pub(super) struct CleanedTransactions {
     /// By producer id and offset of the marker.
     aborted: BTreeMap<(i64, i64), AbortedTxn>,
-    /// The producers of which the pass has kept a batch since their last marker.
+    /// The producers for which the pass has kept a batch since their last marker.
     with_batches: BTreeSet<i64>,
 }
 

@@ -13,7 +13,8 @@ use crate::leader_epoch::{EpochEntry, LeaderEpochCheckpointFile};
 use crate::producer_state::{SNAPSHOT_SUFFIX, stage_snapshot, write_snapshot};
 use crate::segment::{LogSegment, segment_file};
 
-/// An open reads a segment of this size about as fast as a snapshot, and a close needs longer to write one.
+/// Up to this size, the active segment gets no producer snapshot when many logs are closed. Reading such a segment at the next start is
+/// about as fast as reading a snapshot, and writing the snapshot would slow down the shutdown.
 const SHORT_SEGMENT_BYTES: u64 = 64 * 1024;
 
 /// The files to sync for a flush. [`sync`](Self::sync) needs no lock on the log, so appends continue. Afterwards, pass it to
@@ -204,8 +205,8 @@ impl Log {
 
     /// Stops all appends, and writes what a closed log needs, without a sync. Returns `None` if nothing is left to do.
     ///
-    /// One of many logs gets no snapshot if its active segment is short. The next open reads the producers from that segment, as after a
-    /// crash.
+    /// When many logs are closed together, those with a short active segment get no snapshot. The next open reads the producers from that
+    /// segment, as after a crash.
     fn begin_close(&mut self, is_one_of_many: bool) -> Result<Option<PendingClose>> {
         self.check_not_poisoned()?;
         self.poisoned = Some("the log was closed".to_owned());

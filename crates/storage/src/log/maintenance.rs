@@ -72,7 +72,7 @@ impl Log {
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         self.check_not_poisoned()?;
         if offset >= self.log_end_offset() {
-            // Remove the epoch of a leadership without appends: the next leader does not know it.
+            // Remove an epoch in which this broker was the leader but appended nothing, because the next leader does not know it.
             self.shared.leader_epochs.write().truncate_from_end(self.log_end_offset());
             return Ok(());
         }

@@ -150,7 +150,7 @@ impl Log {
         if self.fsync == FsyncPolicy::EveryBatch && !recovered.is_empty() {
             for segment in recovered {
                 segment.rewrite(self.flush_state.recovery_point)?;
-                // Sync also a segment that ends at the recovery point: a truncation may not be on disk yet.
+                // Also sync a segment that ends at the recovery point: a truncation may not be on disk yet.
                 segment.sync()?;
             }
             self.sync_segments(self.log_end_offset())?;
@@ -366,7 +366,8 @@ struct LogFiles {
 }
 
 impl LogFiles {
-    /// The first gap that has an index, but no segment. The indexes of a segment are deleted first, so that is no compaction.
+    /// The first gap that has an index, but no segment. The indexes of a segment are deleted first, so compaction cannot have caused such a
+    /// gap.
     fn first_lost_segment(&self, segments: &[Arc<LogSegment>]) -> Option<i64> {
         let mut gaps = segments.windows(2).map(|pair| pair[0].next_offset()..pair[1].base_offset());
         let orphans: Vec<_> = self.offset_indexes.difference(&self.segments).collect();

@@ -99,7 +99,7 @@ impl LogReader {
     /// The log as it is now. Use one view for all parts of a response.
     #[must_use]
     pub fn view(&self) -> LogView {
-        // In this order, the segments contain all records from the start to the end.
+        // Reading the values in this order guarantees that the segments contain all records from the start offset to the end offset.
         let end = self.log_end_offset();
         let segments = self.shared.segments();
         let log_start_offset = self.log_start_offset();

@@ -279,7 +279,8 @@ pub struct VerificationGuard {
 /// An additional condition for an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionCheck {
-    /// The log has no marker of the producer that is newer than the guard. The batch would begin a transaction that never ends.
+    /// The log has no marker of the producer that is newer than the guard. After such a marker, the batch would begin a transaction that
+    /// never ends.
     NoMarkerSince(VerificationGuard),
     /// The log still knows the epoch of each marker that is newer than the guard (transaction version 2).
     KnowsMarkersSince(VerificationGuard),

@@ -13,7 +13,7 @@ use crate::error::{IoContext, Result, StorageError};
 use crate::log::{Log, LogOptions};
 use crate::topic_partition::is_valid_topic_name;
 
-/// A thread is worth its start if it creates this many logs.
+/// The number of logs to create that makes it worth starting another thread.
 const LOGS_PER_THREAD: usize = 64;
 
 /// The options for a new log.

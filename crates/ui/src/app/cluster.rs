@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::health::{Health, counted};
 
 const MAX_CHANGES: usize = 20;
-/// The changes of topics that one poll names. The others are counted.
+/// How many changed topics one poll reports by name. The others are only counted.
 const MAX_NAMED_TOPICS: usize = 5;
 const MAX_MAP_SQUARES: usize = 36;
 const MAX_SUMMARY_TOPICS: usize = 20;

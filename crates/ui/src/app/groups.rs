@@ -34,12 +34,13 @@ pub(crate) struct GroupsSnapshot {
 #[derive(Clone)]
 pub(crate) struct WatchedGroup {
     pub(crate) description: GroupDescription,
-    /// Those beyond the end first, then by lag, and last those of topics that the group has left.
+    /// Sorted for display: first the partitions whose committed offset is beyond the log end, then the others by lag, and last those of
+    /// topics that the group no longer reads.
     pub(crate) partitions: Vec<(TopicPartition, PartitionLag)>,
     pub(crate) updated_at: i64,
     /// If the last poll has failed for the group or for an end offset: the time of the last complete one.
     pub(crate) old_since: Option<i64>,
-    /// The partitions whose end is from an earlier poll.
+    /// The partitions whose end offset is from an earlier poll.
     pub(crate) old_ends: BTreeSet<TopicPartition>,
     pub(crate) history: History,
     pub(crate) first_unread: Option<FirstUnread>,
@@ -156,7 +157,8 @@ pub(crate) struct GroupParams {
 }
 
 impl GroupsSnapshot {
-    /// Returns the group with the filter's name first, then those beyond the end, then those that fall behind, then by lag.
+    /// Returns the groups in display order: an exact match of the filter, those with offsets beyond the log end, those whose lag is
+    /// growing, and then the rest by lag.
     pub(crate) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
         let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
         let is_named = |name: &str| name.to_lowercase().contains(&filter);

@@ -16,7 +16,7 @@ pub(crate) struct Health {
     pub(crate) leaderless: usize,
     /// Partitions with a leader, and with a replica that is not in sync.
     pub(crate) under_replicated: usize,
-    /// Those of them with only the leader in sync.
+    /// The under-replicated partitions whose ISR contains only the leader.
     pub(crate) last_replica: usize,
     /// Whether an embedded cluster has an active fault. The metadata does not show all of them.
     pub(crate) has_faults: bool,

@@ -1,4 +1,4 @@
-//! [`Incident`]: the state of the play of `milena incident`.
+//! [`Incident`]: the state of a run of `milena incident`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 /// Plays the incident at a speed from 1 to 10, and reports its progress. It may block. Returns the plot as SVG, or an error text.
 pub type IncidentPlayer = fn(u32, &dyn Fn(&IncidentProgress)) -> Result<String, String>;
 
-/// A play up to now. Times are milliseconds since its start.
+/// The progress of a run so far. Times are milliseconds since its start.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct IncidentProgress {
     /// The length of the whole play.
@@ -18,9 +18,9 @@ pub struct IncidentProgress {
     pub fault_at: Option<f64>,
     /// When its partitions had other leaders.
     pub moved_at: Option<f64>,
-    /// Times with the longest wait of the producer of Kafka 0.8.
+    /// The longest wait of the Kafka 0.8 producer, as a time series.
     pub old_waits: Vec<(f64, f64)>,
-    /// Times with the longest wait of Milena's producer.
+    /// The longest wait of Milena's producer, as a time series.
     pub new_waits: Vec<(f64, f64)>,
     /// The lines that the command prints.
     pub events: Vec<String>,

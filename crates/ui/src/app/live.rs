@@ -26,11 +26,11 @@ const MAX_CHANNELS: usize = 16;
 /// Proxies close silent connections.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
-/// The events, and the channels that are wanted.
+/// The recent events, and the channels that have subscribers.
 pub(crate) struct Live {
     log: watch::Sender<EventLog>,
     subscribers: Mutex<BTreeMap<String, usize>>,
-    /// The channels that are wanted without a stream.
+    /// The channels that are kept up to date even if no browser tab subscribes to them.
     pinned: Mutex<BTreeSet<&'static str>>,
     streams: Arc<Semaphore>,
 }
@@ -45,7 +45,7 @@ struct LiveEvent {
 
 #[derive(Default)]
 struct EventLog {
-    /// The latest event of each name that has a whole state. These never expire.
+    /// The latest event of each name, for events that carry a complete state. These never expire.
     states: BTreeMap<&'static str, LiveEvent>,
     changes: VecDeque<LiveEvent>,
     change_bytes: usize,
@@ -93,7 +93,8 @@ impl EventLog {
 
 impl Live {
     pub(crate) fn new() -> Self {
-        // The ids of an earlier process are lower, so its tabs get `reset`.
+        // Event ids start at the current time, so they are higher than those of an earlier process. A tab that was opened before a restart
+        // then gets `reset`.
         let first_id = now_ms() * 1000;
         Self {
             log: watch::Sender::new(EventLog {
@@ -152,7 +153,7 @@ fn event_text(name: &str, data: &Value) -> Bytes {
     format!("event: {name}\ndata: {data}\n\n").into()
 }
 
-/// Its channels are wanted until it is dropped.
+/// Keeps its channels up to date until it is dropped.
 struct LiveSubscription {
     app: Arc<App>,
     channels: Vec<String>,

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::http::{ApiError, ApiResult};
 
-/// A longer place does not fit a URL. It stays in the server, and the URL has its name.
+/// A longer position does not fit into a URL. It is stored on the server, and the URL refers to it by name.
 const MAX_PLACE_BYTES: usize = 2000;
 const MAX_SAVED_BYTES: usize = 4 << 20;
 

@@ -21,7 +21,7 @@ pub(crate) const MAX_TOPIC_ROWS: usize = 50;
 const MAX_TOPICS: usize = 500;
 const KEPT_SETTINGS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 
-/// Times with a value, for the last hour. At most 400 of them.
+/// A time series for the last hour, with at most 400 points.
 #[derive(Default, Clone, Serialize)]
 pub(crate) struct History(VecDeque<(i64, f64)>);
 
@@ -95,7 +95,7 @@ fn count_records(starts: &[Option<i64>], ends: &[Option<i64>]) -> Option<i64> {
 #[derive(Default)]
 pub(crate) struct TopicStatsCache {
     topics: Mutex<BTreeMap<Arc<str>, TopicStats>>,
-    /// Requests wait for their turn. Most of them then find the figures that the one before has read.
+    /// Lets one request at a time read offsets. Most of the waiting requests can then use the figures that the previous one has read.
     offsets_turn: tokio::sync::Mutex<()>,
     settings_turn: tokio::sync::Mutex<()>,
 }

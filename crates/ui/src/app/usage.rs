@@ -12,16 +12,17 @@ use super::topic_stats::MAX_TOPIC_ROWS;
 use crate::app::{App, POLL_TIMEOUT, now_ms};
 
 const INTERVAL: Duration = Duration::from_secs(10);
-/// For a large cluster with working disks. Each response lists all replicas of its broker.
+/// How often the log directories of a large, healthy cluster are read. This is expensive, because each response lists all replicas of its
+/// broker.
 const DISKS_INTERVAL_MS: i64 = 60_000;
 const RATE_HISTORY_MS: i64 = 5 * 60_000;
-/// The traffic of a broker needs the offsets of all partitions. A larger cluster is not asked for them.
+/// Traffic is not measured in a cluster with more partitions than this, because it requires the offsets of all of them.
 const MAX_MEASURED_PARTITIONS: usize = 2_000;
 
 #[derive(Default, Clone)]
 pub(crate) struct Usage {
     pub(crate) disks: Arc<Disks>,
-    /// Times with the records per second of each leader.
+    /// The records per second of each leader, as a time series.
     rates: VecDeque<(i64, BTreeMap<i32, f64>)>,
 }
 
@@ -108,7 +109,8 @@ pub(crate) async fn poll_usage(app: Arc<App>) {
             usage.disks = Arc::new(Disks::read(&app, &cluster).await);
         }
         if usage.disks.failures(now_ms()) != failures {
-            // The offsets below can wait for the failed disk until their timeout. The health must not.
+            // Publish the state of the disks now. The offset requests below can hang on a failed disk, and the health summary must not wait
+            // for them.
             app.usage.set(usage.clone(), INTERVAL);
             app.cluster.request();
         }

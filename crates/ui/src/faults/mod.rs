@@ -1,4 +1,4 @@
-//! The faults of an embedded cluster, and what producers feel of them.
+//! The faults of an embedded cluster, and their effect on producers.
 //!
 //! Start with `watch.rs`, a task that runs while the page is visible. It joins the reports of the cluster's
 //! control port and the waits of a probing producer into one timeline.

@@ -10,7 +10,8 @@ use super::probe::Waits;
 
 const BAND_MS: i64 = 60_000;
 const MAX_CHANGES: usize = 100;
-/// Records that a fault has held up are acknowledged after its end. Their waits count for this long.
+/// How long after a fault's end the waits of records are still attributed to it. Records that a fault has held up are acknowledged only
+/// afterwards.
 const AFTERMATH_MS: i64 = 5_000;
 
 /// The state of a partition from a time on.
@@ -165,7 +166,7 @@ fn silent_brokers(cluster: &WatchedCluster) -> Vec<i32> {
     silent
 }
 
-/// Reads the band, because a clean shutdown is reported only after its leaders have moved.
+/// Takes the role from the partition's history, because a clean shutdown is reported only after leadership has moved away from the broker.
 fn role_in(band: &VecDeque<BandSegment>, fault: &ReportedFault) -> &'static str {
     match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.command.broker()) {
         (Some(segment), Some(broker)) if segment.leader == Some(broker) => "leader",

@@ -24,7 +24,7 @@ const CLIENTS_INTERVAL_MS: u64 = 1_000;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The probe outlives the last tab by this time, so that a reload or a look at a shell does not lose the chart.
 const LINGER: Duration = Duration::from_secs(10);
-/// The same while the chart has a fault. The user may be looking at its effect on another page.
+/// Replaces `LINGER` while the chart shows a fault. The user may be looking at its effect on another page.
 const FAULT_LINGER: Duration = Duration::from_mins(10);
 
 pub(crate) async fn watch(app: Arc<App>) {

@@ -107,7 +107,7 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
     for (id, before) in old.iter().flat_map(|old| &old.partitions).filter(|(_, before)| before.end.is_some())
     {
         if let Some(partition) = lag.partitions.get_mut(id).filter(|partition| partition.end.is_none()) {
-            // A new commit after an old end is not beyond the end.
+            // The commit may be newer than the end offset that we know. That must not be shown as an offset beyond the log end.
             partition.end =
                 if before.is_beyond_end() { before.end } else { before.end.max(partition.committed) };
             partition.start = before.start;

@@ -28,7 +28,8 @@ const SECURITY_HEADERS: [(&str, &str); 6] = [
 /// The time until a response must begin. It includes reading the request's body.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_ERROR_BYTES: usize = 4096;
-/// A browser withholds the cookie when another site links to the page, also after a reload. It sends it with a link on this page.
+/// The page for a request without the token. A browser withholds the cookie when another site links here, even after a reload, but sends it
+/// when the user follows the link on this page.
 const TOKEN_PAGE: &str = r#"<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">
 <meta name="color-scheme" content="light dark"><title>milena</title><h1>This page needs a token</h1>
 <p>If this browser has used the page since <code>milena ui</code> started, <a href="">continue</a>.

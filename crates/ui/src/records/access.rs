@@ -28,7 +28,7 @@ const RECORD_OVERHEAD: usize = 8;
 pub(super) struct Selection {
     pub(super) topic: Arc<str>,
     pub(super) partitions: Vec<TopicPartition>,
-    /// They have no leader, or it does not answer.
+    /// The partitions that have no leader, or whose leader does not respond.
     pub(super) unavailable: Vec<TopicPartition>,
     /// Whether the request names no partition.
     pub(super) is_whole_topic: bool,

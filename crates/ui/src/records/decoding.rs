@@ -122,7 +122,8 @@ fn bytes_of(record: &ConsumerRecord, part: Part) -> &[u8] {
     if part == Part::Key { record.key.as_deref() } else { record.value.as_deref() }.unwrap_or_default()
 }
 
-/// No registry gives the id 0, but each small number of Kafka's `LongSerializer` starts with it.
+/// Whether the bytes start with a schema id. The id 0 does not count: no registry assigns it, but every small number from Kafka's
+/// `LongSerializer` starts with those bytes.
 fn has_schema_id(record: &ConsumerRecord, part: Part) -> bool {
     let (bytes, name) = if part == Part::Key {
         (&record.key, "__key_schema_id")
@@ -135,7 +136,7 @@ fn has_schema_id(record: &ConsumerRecord, part: Part) -> bool {
     })
 }
 
-/// A larger number of the `LongSerializer` looks like an unknown id.
+/// Whether the key may be a large number from Kafka's `LongSerializer`, which looks like an unknown schema id.
 fn is_long_key(record: &ConsumerRecord, part: Part) -> bool {
     part == Part::Key && bytes_of(record, part).len() == size_of::<i64>()
 }

@@ -1,4 +1,4 @@
-//! Follows a topic. Of a fast topic, it reads and sends only samples.
+//! Follows a topic. If the topic is too busy, it reads and sends only samples.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,13 +101,13 @@ pub(super) async fn follow(
         if selection.is_whole_topic && add_new_partitions(app, &selection.topic, &mut positions) {
             read_from(&mut consumer, positions.clone())?;
         }
-        // Saving a long place with each line would push the useful ones out.
+        // Long positions are stored in a bounded cache. Saving one for each line would evict those that are still needed.
         progress.next =
             if positions.len() <= MAX_PROGRESS_PARTITIONS { format_place(app, &positions) } else { None };
     }
 }
 
-/// Adds the partitions that the topic has got since the request began. Returns whether there were any.
+/// Adds the partitions that were added to the topic since the request began. Returns whether there were any.
 fn add_new_partitions(app: &App, topic: &Arc<str>, positions: &mut Positions) -> bool {
     let (known, count) =
         (positions.len(), app.cluster.latest().topic(topic).map_or(0, |topic| topic.partitions.len()));

@@ -35,7 +35,7 @@ pub(crate) async fn histogram(
     }
     let [partitions, _] = split_by_availability(&app, &topic.partitions).await?;
     let key = (Arc::clone(&topic.name), topic.id, partitions.len(), params);
-    // The lock is the queue: seeking by time has stalled brokers, so only one such request is in flight.
+    // The lock allows only one such request in flight, because many lookups by timestamp can stall a broker.
     let mut cache = app.records.histograms.lock().await;
     cache.retain(|kept| kept.expires_at > now_ms());
     if let Some(kept) = cache.iter().find(|kept| kept.key == key) {
@@ -60,7 +60,7 @@ async fn measure(
     let Some(first) = timestamps(app, partitions, OffsetSpec::AtTimestamp(0)).await?.into_iter().min() else {
         return Ok(None);
     };
-    // Brokers before Kafka 3.0 do not know this question.
+    // Brokers before Kafka 3.0 cannot look up the largest timestamp.
     let last =
         timestamps(app, partitions, OffsetSpec::MaxTimestamp).await.unwrap_or_default().into_iter().max();
     let from = params.from.unwrap_or(first).max(0);

@@ -13,14 +13,15 @@ use super::fields::FieldPath;
 const ROW_BYTES: usize = 1024;
 const MAX_COLUMNS: usize = 12;
 const CELL_BYTES: usize = 200;
-/// What an empty header counts, so that the limit holds for their number too.
+/// The size that is charged for each header, so that the byte limit also bounds the number of empty headers.
 const HEADER_OVERHEAD: usize = 16;
 
 /// Cuts the key, the value and the list of headers at `limit` bytes each. Such a record has `"cut":true`.
 pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limit: usize) -> Value {
     let (mut headers, mut header_bytes) = (Vec::new(), 0);
     for header in record.headers.iter() {
-        // The header that crosses the limit is the last one. A long stack trace must not look like no header.
+        // The header that crosses the limit is still included, as the last one. Otherwise a record with a long stack trace would seem to
+        // have no headers.
         if header_bytes > limit {
             break;
         }

@@ -10,7 +10,7 @@ use crate::app::place::ReadDirection;
 use crate::app::sum_offsets;
 
 const GROWTH: i64 = 8;
-/// The aim for the bytes of all blocks that are read at the same time.
+/// The target size of all blocks that are read at the same time.
 pub(super) const ROUND_BYTES: usize = 4 << 20;
 const MAX_BLOCKS: usize = 128;
 

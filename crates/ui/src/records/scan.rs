@@ -1,4 +1,4 @@
-//! A list of records: reads away from a place until it has enough rows, or has used its budget.
+//! Builds a list of records. It reads forward or backward from a position until it has enough rows, or has used its budget.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ const JSON_LINES: &str = "application/x-ndjson";
 const DEFAULT_ROWS: usize = 50;
 const MAX_ROWS: usize = 200;
 const TIME_BUDGET: Duration = Duration::from_secs(10);
-/// If the budget ends after this time without a response, the brokers have stopped the scan.
+/// If the time budget runs out after this long without a response, the scan is reported as stopped by unresponsive brokers.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 const BROWSE_BYTES: usize = 16 << 20;
 const SEARCH_BYTES: usize = 256 << 20;
@@ -319,7 +319,7 @@ impl Scan {
             "elapsed_ms": millis(self.started_at.elapsed()),
             "first_unavailable": self.selection.unavailable.iter().take(MAX_NAMED_PARTITIONS).map(|id| id.partition).collect::<Value>(),
             "unavailable": self.selection.unavailable.len(),
-            // Saving a long place with each line would push the useful ones out.
+            // Long positions are stored in a bounded cache. Saving one for each line would evict those that are still needed.
             "next": if self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS { self.place() } else { None },
         })
     }

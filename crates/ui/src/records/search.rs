@@ -258,7 +258,7 @@ fn is_anywhere(finder: &Regex, content: Content<'_>) -> bool {
 }
 
 impl Subject {
-    /// A point at the start names a field: `.key` is the field `key` of the value.
+    /// A leading dot names a field: `.key` is the field `key` of the value.
     fn named(name: &str) -> Self {
         match name.strip_prefix("header.") {
             Some(header) => Self::Header(header.to_owned()),

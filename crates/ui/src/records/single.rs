@@ -183,7 +183,7 @@ pub(crate) async fn produce(
     let mut record = Record::to(&topic).headers(&headers);
     (record.key, record.value, record.partition) = (key.as_deref(), value.as_deref(), new.partition);
     let producer = shared_producer(&app)?;
-    // A missing right can fail a producer permanently. The next record gets a new one, because the user may have the right by then.
+    // A missing right can fail a producer permanently. The next record gets a new one, because the user may have been granted it by then.
     let discard_producer = |_: &milena::Error| drop(app.records.producer.lock().take());
     let delivery = producer.send(record).await.inspect_err(discard_producer)?;
     let sent_at = Instant::now();

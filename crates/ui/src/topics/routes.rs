@@ -21,7 +21,7 @@ use crate::http::{ApiError, ApiResult, Paging, check_confirmation};
 /// In DeleteRecords, this offset is the end of the partition.
 const HIGH_WATERMARK: i64 = -1;
 const MAX_PARTITION_ROWS: usize = 50;
-/// The polls that a change waits for, until the metadata shows it.
+/// How many polls a request waits for its change to appear in the metadata.
 const MAX_POLLS_AFTER_CHANGE: usize = 10;
 
 #[derive(Deserialize, Default)]

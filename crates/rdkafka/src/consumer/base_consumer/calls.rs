@@ -68,7 +68,8 @@ impl ConsumerGroupMetadata {
 
 /// The calls of both consumers. Lookups with a timeout block.
 pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
-    /// Returns the consumer that does the work. A type of the program implements all other methods instead.
+    /// Returns the consumer that does the work. If the application implements this trait for its own type, it overrides all the other
+    /// methods instead.
     #[doc(hidden)]
     fn base_consumer(&self) -> &BaseConsumer<C> {
         panic!("a `Consumer` of the program must implement all methods")

@@ -57,7 +57,7 @@ impl<'a> Call<'a> {
         let printed = printed(&parsed);
         let normalizes = self.flag("normalize")
             || self.config_value(subject, "normalize").is_some_and(|flag| flag == true);
-        // Confluent's registry also checks the defaults of Avro only then.
+        // Like Confluent's registry, this checks the default values of an Avro schema only if the request asks for normalization.
         if (normalizes || content.format() != Format::Avro)
             && let Err(error) = on_parser_thread(content.format(), || parsed.codec().check())
             // Clients in other languages have the keywords and patterns that our validator lacks.

@@ -86,7 +86,7 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
         (_, ["mode", subject @ ..]) if subject.len() < 2 => {
             return call.mode(method, subject.first().copied());
         }
-        // Also `/associations`: serializers then use the subject of the topic.
+        // This includes `/associations`. When it is missing, serializers derive the subject from the topic.
         _ => return Err(ApiError::unknown_path()),
     };
     Ok(Outcome::new(&body, []))

@@ -12,7 +12,7 @@ use crate::server::error::{ApiError, ApiResult};
 use crate::server::state::Entry;
 
 impl<'a> Call<'a> {
-    /// Returns all versions with an id, also deleted ones: their records must stay readable. There is at least one.
+    /// Returns all versions with an id, including deleted ones, because their records must stay readable. There is at least one.
     pub(super) fn with_id(self, id: &str) -> ApiResult<Vec<&'a Entry>> {
         let id: i32 = id.parse().map_err(|_| ApiError::unknown_path())?;
         let found: Vec<_> = self.state.entries(true).filter(|entry| entry.id == id).collect();
@@ -26,7 +26,7 @@ impl<'a> Call<'a> {
 
     pub(super) fn with_prefix(self) -> impl Iterator<Item = &'a Entry> {
         let prefix = self.parameters("subjectPrefix").next().unwrap_or_default();
-        // These stand for all contexts, and for the only one.
+        // These prefixes select all contexts or the default context. This registry has only the default one.
         let prefix = prefix.strip_prefix(":*:").or(prefix.strip_prefix(":.:")).unwrap_or(prefix);
         self.state.entries(true).filter(move |entry| entry.subject.starts_with(prefix))
     }

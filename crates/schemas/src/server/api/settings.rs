@@ -9,7 +9,7 @@ use crate::server::state::{Key, settings_record};
 
 const LEVEL: &str = "compatibilityLevel";
 const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
-/// These would change the results of other requests. To ignore them would hide that from a test.
+/// Settings that are refused. They would change the results of other requests, so ignoring them would mislead a test.
 const UNSUPPORTED: [&str; 7] = [
     "alias",
     "compatibilityGroup",

@@ -11,7 +11,7 @@ use self::walk::Reason;
 use crate::json::JsonSchema;
 use crate::parsed::ParsedSchema;
 
-/// What a new version of a subject must keep.
+/// The compatibility level that a new version of a subject must satisfy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Level {
     /// It can read the data of earlier versions.

@@ -17,13 +17,14 @@ use self::node::{Document, Node};
 use self::writer::{Case, Choice, JsonType, Written};
 use super::walk::{Check, Reason, Walk, each};
 
-/// Keywords that hold if the writer has the same ones, with the type that they are about. The first one of a group turns it on.
+/// Groups of keywords that count as satisfied only if the writer has the same values, each with the JSON type that it applies to. A group
+/// has an effect only if its first keyword is present.
 const ONLY_IF_SAME: [(&[&str], Option<JsonType>); 3] = [
     (&["format"], Some(JsonType::String)),
     (&["contains", "minContains", "maxContains"], Some(JsonType::Array)),
     (&["if", "then", "else"], None),
 ];
-/// Older drafts lack these. But Confluent's Python client applies them to a schema without `$schema`.
+/// Keywords that older drafts lack. Confluent's Python client applies them to a schema without `$schema`.
 const NEWER: [(&str, JsonType); 5] = [
     ("prefixItems", JsonType::Array),
     ("minContains", JsonType::Array),
@@ -129,7 +130,7 @@ impl JsonCheck {
         Some(self.patterns.get(pattern)?.as_ref()?.is_match(text))
     }
 
-    /// Refuses a case. That is certain only if the case has no values that the writer cannot write.
+    /// Reports a case as incompatible. The verdict is certain only if the writer can really write every value of the case.
     fn reject(&mut self, case: Case<'_, '_>, text: impl Into<String>) -> bool {
         let is_compound = case.value.is_some_and(|value| value.is_array() || value.is_object());
         self.refuse_as(case.written.is_vague || is_compound, text)

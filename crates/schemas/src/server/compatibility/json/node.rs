@@ -64,8 +64,8 @@ impl<'a> Node<'a> {
         Self { value, is_strict: false, ..self }
     }
 
-    /// Up to draft 7, the keywords beside a `$ref` have no effect, but some validators apply them. So they count only where they demand
-    /// something: in the node that this returns.
+    /// Up to draft 7, the keywords beside a `$ref` have no effect, but some validators apply them. To be safe, they count only on the side
+    /// that makes demands. This returns the node for that side.
     pub(super) fn strict(self) -> Self {
         Self { is_strict: true, ..self }
     }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::node::Node;
 use super::writer::{Case, JsonType};
 
-/// A lower limit. An upper one is that of the negated numbers. A greater limit is stricter.
+/// A lower limit; a greater one is stricter. An upper limit is represented as the lower limit of the negated numbers.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 struct Bound {
     /// With `rest`, it is exact for integers of 64 bits and for floats.
