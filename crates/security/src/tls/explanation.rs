@@ -109,7 +109,7 @@ fn explain_certificate(error: &CertificateError) -> String {
             "no trusted CA has signed it: add its CA to the trust store (ssl.truststore.location)".to_owned()
         }
         CertificateError::BadSignature => {
-            "a signature is wrong: check that it belongs to its private key, and to the CA in the trust store"
+            "a signature is wrong: check that the certificate matches its private key and was issued by the CA in the trust store"
                 .to_owned()
         }
         CertificateError::BadEncoding => "it is damaged: issue it again".to_owned(),
@@ -177,7 +177,7 @@ impl RefusedChain<'_> {
                 format!("its extendedKeyUsage, or that of its CA, lacks {usage}: issue it again with {usage}")
             }
             Reason::NameConstraintViolation => {
-                "the nameConstraints of its CA do not allow its names, or restrict the subject, which Milena cannot check: \
+                "the nameConstraints of its CA do not allow its names (or they restrict the subject, a constraint that Milena cannot check): \
                  issue it from another CA"
                     .to_owned()
             }

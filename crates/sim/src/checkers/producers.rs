@@ -189,7 +189,7 @@ fn check_progress(machine: &ProducerHistory, history: &History) -> Vec<(&'static
         && (history.deleted.is_empty() || promises.time_to_deliver <= Duration::from_secs(120))
         && !machine.has_recovered
     {
-        violations.push(("silent", "it does not reach all partitions though all is well".to_owned()));
+        violations.push(("silent", "it cannot write to every partition after the faults ended".to_owned()));
     }
     violations
 }
