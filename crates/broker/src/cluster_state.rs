@@ -86,7 +86,7 @@ pub struct PartitionRegistration {
     pub isr: Vec<i32>,
     /// The leader: a member of `isr`, or −1.
     pub leader: i32,
-    /// Increases with each decision of the controller about the partition, also if only the ISR shrinks: brokers ignore a LeaderAndIsr
+    /// Increases with each decision of the controller about the partition, even if only the ISR shrinks: brokers ignore a LeaderAndIsr
     /// without a higher epoch.
     pub leader_epoch: i32,
     /// Increases with each change, also with those that the leader requests (Kafka: `partitionEpoch`, `zkVersion`).

@@ -63,7 +63,7 @@ impl Replay<'_> {
             partitions.iter().map(move |info| (TopicPartition::new(topic.as_str(), info.partition), place))
         };
         let starts = self.consumer.offsets_for(all_at(StartAt::Beginning)).await?;
-        // A record that fails again returns to this topic. With fixed ends, it cannot circle for ever.
+        // A record that fails again returns to this topic. With fixed ends, it cannot circle forever.
         let ends = self.consumer.offsets_for(all_at(StartAt::End)).await?;
         let committed = self.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
         for ((partition, log_start), end) in starts.into_iter().zip(ends.into_values()) {

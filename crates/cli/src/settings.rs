@@ -51,7 +51,7 @@ impl Property {
 }
 
 impl Drop for Property {
-    /// The value may be a secret (security_33).
+    /// The value may be a secret (behaviour security_33).
     fn drop(&mut self) {
         self.value.zeroize();
     }

@@ -147,7 +147,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     }
 
     /// Reports progress when part of a response arrives. On a slow link, a fetch response can take longer than request.timeout.ms, and
-    /// every retry would time out too (unhealthy_65).
+    /// every retry would time out too (behaviour unhealthy_65).
     async fn report_partial_response(&mut self) -> io::Result<()> {
         if self.inbox.is_empty()
             || !self.outbox.is_handshake_done
@@ -214,7 +214,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
 
     /// Reads once into the buffer.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // The future has no state, so it can be created again for each poll.
+        // The future has no state, so it can be recreated for each poll.
         match ready!(pin!(self.stream.read_buf(self.inbox.make_room())).poll(cx)) {
             Ok(0) => {}
             // TLS without close_notify. Frames have a length, so an attacker cannot shorten one unnoticed.

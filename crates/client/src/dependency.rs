@@ -13,7 +13,7 @@ use crate::error::BoxError;
 /// If the call returns an error, or takes longer than the `handler_timeout`, the dependency is at fault and not the record. The
 /// processor then retries the record without using one of its attempts, so an outage never turns good records into dead letters.
 ///
-/// An error that the record has caused would be retried for ever. Return it as part of the call's `Ok` value instead:
+/// An error that the record has caused would be retried forever. Return it as part of the call's `Ok` value instead:
 ///
 /// ```
 /// # use std::io;
@@ -99,7 +99,7 @@ thread_local! {
 
 /// Returns None outside a handler.
 fn with_open_waits<T>(access: impl FnOnce(&mut OpenWaits) -> T) -> Option<T> {
-    // A producer can be flushed by the destructor of another thread-local value, when this one is gone already.
+    // A producer can be flushed by the destructor of another thread-local value, when this one is already gone.
     CURRENT.try_with(|current| current.borrow_mut().as_mut().map(access)).ok()?
 }
 

@@ -262,7 +262,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         // After a pause of the process, timeouts have expired although responses have arrived.
         // Read them first, as Kafka's client does.
         // Otherwise the engine would suspect all brokers and close their connections.
-        // It would also send new records on connections that the brokers have closed meanwhile (unhealthy_64).
+        // It would also send new records on connections that the brokers have closed meanwhile (behaviour unhealthy_64).
         if self.clock.now() >= last_turn_at + LATE {
             for _ in 0..YIELDS_WHEN_LATE {
                 yield_now().await;
@@ -351,7 +351,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         }
     }
 
-    /// Resolves a host name without blocking the driver (unhealthy_39).
+    /// Resolves a host name without blocking the driver (behaviour unhealthy_39).
     fn resolve(&self, node: NodeId, host: Arc<str>, port: u16) {
         let (report, machine) = (self.report.clone(), self.clock.machine.clone());
         spawn_task(&self.clock.machine, async move {

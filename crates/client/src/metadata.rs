@@ -118,7 +118,7 @@ impl MetadataWatch {
     }
 }
 
-/// Waits for a call, unless TLS or the login fails at all brokers first (security_30).
+/// Waits for a call, unless TLS or the login fails at all brokers first (behaviour security_30).
 pub(crate) async fn unless_refused<T>(metadata: &MetadataHandle, call: impl Future<Output = T>) -> Result<T> {
     let (mut call, mut watch) = (pin!(call), None);
     poll_fn(|cx| {

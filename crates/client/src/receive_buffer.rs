@@ -18,7 +18,7 @@ const RING_SIZE: usize = 4;
 /// The received bytes that do not form a complete frame yet.
 ///
 /// Large frames reuse a ring of buffers. Growing a new buffer for each would copy the frame, and cost a page fault for each 4 KiB.
-/// The limits of consumers count the bytes of frames, so a frame keeps at most about twice its size in memory (consumer_94).
+/// The limits of consumers count the bytes of frames, so a frame keeps at most about twice its size in memory (behaviour consumer_94).
 #[derive(Default)]
 pub(crate) struct ReceiveBuffer {
     bytes: BytesMut,

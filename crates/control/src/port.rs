@@ -56,7 +56,7 @@ impl ControlPort {
     /// An I/O error.
     pub fn publish(&self, dir: &Path) -> io::Result<PortFile> {
         let path = file_of(dir)?;
-        // An existing file would keep its rights, and a link would lead elsewhere.
+        // An existing file would keep its permissions, and a link would lead elsewhere.
         let _ = fs::remove_file(&path);
         let mut options = fs::File::options();
         #[cfg(unix)]
@@ -86,7 +86,7 @@ impl ControlPort {
     }
 }
 
-/// On Windows a file inherits its rights, and a data directory may be open to other users. The temporary directory belongs to one user.
+/// On Windows a file inherits its permissions, and a data directory may be open to other users. The temporary directory belongs to one user.
 fn file_of(dir: &Path) -> io::Result<PathBuf> {
     if cfg!(unix) {
         return Ok(dir.join(FILE_NAME));

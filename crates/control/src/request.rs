@@ -31,7 +31,7 @@ impl ControlRequest {
     /// Reads a line.
     ///
     /// # Errors
-    /// The line is no valid request. The error comes with the id, as far as the line has one.
+    /// The line is not a valid request. The error comes with the id, as far as the line has one.
     pub fn parse(line: &[u8]) -> Result<Self, (Value, ControlError)> {
         let no_id = |reason: String| (Value::Null, ControlError::invalid(reason));
         let mut fields = match serde_json::from_slice(line) {

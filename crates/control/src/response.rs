@@ -80,7 +80,7 @@ pub struct ControlError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ControlErrorKind {
-    /// The line is no valid request.
+    /// The line is not a valid request.
     Invalid,
     /// The cluster cannot do it.
     Failed,
@@ -145,7 +145,7 @@ pub struct BegunFault {
 /// The result of [`Command::Status`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ClusterStatus {
-    /// All brokers, also those that do not run.
+    /// All brokers, including those that do not run.
     pub brokers: Vec<ReportedBroker>,
     /// The active faults and scenarios, and the latest ones that have ended.
     pub faults: Vec<ReportedFault>,
@@ -181,7 +181,7 @@ pub struct ReportedBroker {
     pub leads: usize,
     /// Whether its disk is full or has failed.
     pub failed_disk: bool,
-    /// Whether it is in a black hole, also if a scenario has put it there.
+    /// Whether it is in a black hole, even if a scenario has put it there.
     pub black_hole: bool,
     /// Its active faults, in words.
     pub faults: Vec<String>,

@@ -29,7 +29,7 @@ impl ExponentialBackoff {
 
     /// The pause after `attempts` consecutive failures. The first pause has `attempts` 0.
     ///
-    /// There is no jitter if `initial` and `max` are equal, like in Kafka.
+    /// There is no jitter if `initial` and `max` are equal, as in Kafka.
     pub fn after(&self, attempts: u32, rng: &mut impl Rng) -> Duration {
         if self.initial == self.max {
             return self.initial;

@@ -38,7 +38,7 @@ pub struct IncidentArgs {
     /// With -b: the shell command that makes the host of one broker fail
     #[arg(long, value_name = "COMMAND")]
     pub fault: Option<String>,
-    /// With -b: the shell command that repairs the host. It runs at the end, also after Ctrl-C
+    /// With -b: the shell command that repairs the host. It runs at the end, even after Ctrl-C
     #[arg(long, value_name = "COMMAND", requires = "fault")]
     pub(crate) heal: Option<String>,
     /// When the host dies [default: after a tenth of the duration]

@@ -216,7 +216,7 @@ impl ErrorCode {
         self.entry().map_or("the broker returned an unknown error code", |(_, _, message)| message)
     }
 
-    /// Whether the same request may succeed later (Kafka's `RetriableException`). Unknown codes are not retriable, like in Kafka, which
+    /// Whether the same request may succeed later (Kafka's `RetriableException`). Unknown codes are not retriable, as in Kafka, which
     /// treats them as `UNKNOWN_SERVER_ERROR`.
     pub fn is_retriable(self) -> bool {
         self.entry().is_some_and(|(_, class, _)| !matches!(class, Class::Fatal | Class::BrokerFailed))

@@ -16,7 +16,7 @@ const DUPLICATE_SEARCH: usize = 64;
 const CROWDED_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A cancelled wait leaves its waker here, and a waker keeps the memory of its task. So a long list is woken from time to time, and only
-/// the tasks that still wait come back (rdkafka_33).
+/// the tasks that still wait come back (behaviour rdkafka_33).
 #[derive(Default)]
 struct Waiters {
     wakers: Vec<Waker>,

@@ -40,7 +40,7 @@ impl ScramCredential {
         )
     }
 
-    /// Creates the credential of an unknown user: it looks real, and no password fits it (security_38).
+    /// Creates the credential of an unknown user: it looks real, and no password fits it (behaviour security_38).
     pub(crate) fn decoy(store: &dyn CredentialStore, user: &str, hash: Hash) -> Self {
         let seed = hash.hmac(store.decoy_key().expose(), user.as_bytes());
         let salt = salt_from(seed.expose().first_chunk().copied().unwrap_or_default());

@@ -96,7 +96,7 @@ struct FocusedWorld {
 const FAILOVER_WORLD: FocusedWorld =
     FocusedWorld { name: "failover-world", percent: 6, faults: &["faults", "fault/dead-host"] };
 
-/// The topic is created again, and old metadata arrives afterwards. With other faults, a consumer rarely gets far enough in the new topic
+/// The topic is recreated, and old metadata arrives afterwards. With other faults, a consumer rarely gets far enough in the new topic
 /// to show that it has believed such a response.
 const STALE_TOPIC_WORLD: FocusedWorld = FocusedWorld {
     name: "stale-topic-world",

@@ -265,7 +265,7 @@ pub struct History {
     pub deleted: BTreeMap<Uuid, Duration>,
     /// The id of the topic that exists at the end. Deleted topics with the same name have other ids.
     pub topic_id: Uuid,
-    /// All logs on all disks at the end, also those of deleted topics.
+    /// All logs on all disks at the end, including those of deleted topics.
     pub held: Vec<Held>,
     /// Offsets that brokers have rejected by mistake.
     pub refused: Vec<Refused>,

@@ -13,7 +13,7 @@
 //!    has those that read, alone or in a group, and `transactions` those that copy the topic exactly once. `share_worker` has the workers
 //!    that read it as a queue. The `supervisor` runs the transactional programs and the share workers.
 //! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
-//!    use topic ids to distinguish topics that were deleted and created again. A [`defect`] shows that the checkers find errors.
+//!    use topic ids to distinguish topics that were deleted and recreated. A [`defect`] shows that the checkers find errors.
 //! 4. Only safety and termination fail a seed. How fast a run was depends on luck, so it only goes into the [`statistics`] of many seeds.
 //! 5. [`trace`] is a readable log of the run.
 //!

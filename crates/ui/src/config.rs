@@ -70,7 +70,7 @@ impl ClusterConfig {
         Doctor::from_properties(with_defaults(ClientKind::Admin, &self.admin_settings))
     }
 
-    /// Starts a consumer with small fetches, whatever the user's file says. The memory limit depends on them (ui_06).
+    /// Starts a consumer with small fetches, whatever the user's file says. The memory limit depends on them (behaviour ui_06).
     pub(crate) fn consumer(&self, fetch_max_wait_ms: u32) -> milena::Result<Consumer> {
         self.isolated_consumer(fetch_max_wait_ms, false)
     }

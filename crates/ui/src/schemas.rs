@@ -45,7 +45,7 @@ async fn ask<T>(request: impl Future<Output = milena_schemas::Result<T>>) -> Api
 pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) -> ApiResult {
     let registry = registry(&app)?;
     let all = ask(async {
-        // A user may have the right to read a subject, but not to list them.
+        // A user may have the permission to read a subject, but not to list them.
         registry
             .subjects()
             .await

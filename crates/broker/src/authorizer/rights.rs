@@ -140,7 +140,7 @@ impl Rights {
         allowed.map(|operation| 1 << operation.code()).sum()
     }
 
-    /// Returns a number that changes whenever these rights may have changed.
+    /// Returns a number that changes whenever these permissions may have changed.
     pub(crate) fn version(&self) -> u64 {
         self.0.as_ref().map_or(0, |client| client.query(|query| query.acls.version))
     }

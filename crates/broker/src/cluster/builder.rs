@@ -119,7 +119,7 @@ impl EmbeddedClusterBuilder {
         self
     }
 
-    /// Makes clients use TLS and log in (SASL_SSL), and checks their rights. The cluster gets:
+    /// Makes clients use TLS and log in (SASL_SSL), and checks their permissions. The cluster gets:
     ///
     /// - a throw-away CA, and a certificate for localhost, 127.0.0.1, ::1 and the advertised host;
     /// - the super user `admin`, for [`admin_config`](EmbeddedCluster::admin_config);
@@ -128,7 +128,7 @@ impl EmbeddedClusterBuilder {
     ///
     /// The passwords are random, and work with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN. A [`data_dir`](Self::data_dir) gets `ca.pem`, and
     /// `admin.properties` and `client.properties` for Java's tools and `milena -F`, which only their owner can read. Later starts on this
-    /// directory are secured in the same way, also without this call.
+    /// directory are secured in the same way, even without this call.
     ///
     /// The start fails if a setting adds a listener without SASL_SSL, or turns the authorizer off.
     pub fn secured(mut self) -> Self {

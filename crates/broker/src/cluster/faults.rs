@@ -97,7 +97,7 @@ impl EmbeddedCluster {
 
     /// Makes a broker's disk full, except for the space of files that are deleted from now on.
     ///
-    /// After the first failed write, the log directory is offline, like in Kafka after an I/O error: all partitions of the broker are
+    /// After the first failed write, the log directory is offline, as in Kafka after an I/O error: all partitions of the broker are
     /// offline, requests for them get KAFKA_STORAGE_ERROR, and the controller elects other in-sync replicas. The broker stays in the
     /// cluster.
     ///

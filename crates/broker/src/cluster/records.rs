@@ -71,7 +71,7 @@ pub struct StoredRecord {
 impl EmbeddedCluster {
     /// Returns the records of a topic below the high watermarks, sorted by partition and offset.
     ///
-    /// That includes all records that were acknowledged with acks=all, also those of open and aborted transactions. Waits until each
+    /// That includes all records that were acknowledged with acks=all, including those of open and aborted transactions. Waits until each
     /// partition has a leader. Dropping the future has no effect.
     ///
     /// ```

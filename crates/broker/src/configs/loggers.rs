@@ -1,4 +1,4 @@
-//! The log levels that clients change (KIP-412). Like in Kafka, they last until the process ends. All its brokers share them.
+//! The log levels that clients change (KIP-412). As in Kafka, they last until the process ends. All its brokers share them.
 
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;

@@ -148,7 +148,7 @@ impl SecurityConfig {
         Ok(settings)
     }
 
-    /// Rejects settings that no listener uses: after a typing error, a listener must not be open to all.
+    /// Rejects settings that no listener uses: after a typo, a listener must not be open to all.
     pub(super) fn validate(
         &self,
         listeners: &[&str],
@@ -167,7 +167,7 @@ impl SecurityConfig {
                 "the first listener is for clients, but only brokers can use {listener}: add another one before it"
             ));
         }
-        // Kafka's rule. With a typing error in this name, the controller's listener would serve clients.
+        // Kafka's rule. With a typo in this name, the controller's listener would serve clients.
         let needs_map = !self.protocols.is_empty()
             || listeners.iter().any(|listener| self.protocol(listener) != SecurityProtocol::Plaintext);
         let is_unknown = |name: &&String| !declared.contains(name) && self.named_protocol(name).is_none();
@@ -179,7 +179,7 @@ impl SecurityConfig {
         for ((owner, name), value) in &self.settings {
             let all_listeners =
                 || listeners.iter().copied().chain(declared.of_controller.iter().map(String::as_str));
-            // An unknown listener may be a typing error.
+            // An unknown listener may be a typo.
             let is_known = |owner: &String| all_listeners().any(|known| known.eq_ignore_ascii_case(owner));
             if asks_for_nothing(name, value.expose().trim()) && owner.as_ref().is_none_or(is_known) {
                 continue;

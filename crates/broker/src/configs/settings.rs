@@ -1,4 +1,4 @@
-//! Sets and reads the settings of a [`BrokerConfig`] by name, also while the broker runs (KIP-226). Kafka: `DynamicBrokerConfig`.
+//! Sets and reads the settings of a [`BrokerConfig`] by name, even while the broker runs (KIP-226). Kafka: `DynamicBrokerConfig`.
 
 use milena_settings::form::list_items;
 use milena_settings::{Row, Settings as _, Value};

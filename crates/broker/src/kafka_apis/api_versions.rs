@@ -1,7 +1,7 @@
 //! ApiVersions (key 18), versions 0 to 5.
 //!
-//! The response lists all supported APIs with their versions. Produce is listed from version 0, like in Kafka 4, because librdkafka would
-//! assume a broker without idempotence otherwise (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, like in
+//! The response lists all supported APIs with their versions. Produce is listed from version 0, as in Kafka 4, because librdkafka would
+//! assume a broker without idempotence otherwise (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, as in
 //! Kafka. Clients do not see the APIs between brokers. The levels of features (KIP-584) are fixed when the broker starts.
 
 use milena_protocol::messages::api_versions_response::{
@@ -115,7 +115,7 @@ fn has_valid_software_name(request: &ApiVersionsRequest) -> bool {
     valid(&request.client_software_name) && valid(&request.client_software_version)
 }
 
-/// Checks that the client is connected to the cluster and broker that it expects (KIP-1242). Like in Kafka 4.4, a request with only one of
+/// Checks that the client is connected to the cluster and broker that it expects (KIP-1242). As in Kafka 4.4, a request with only one of
 /// both fields is invalid.
 fn check_identity(context: &RequestContext, request: &ApiVersionsRequest) -> ErrorCode {
     match (request.cluster_id.as_deref(), request.node_id) {

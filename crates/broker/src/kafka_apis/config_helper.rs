@@ -240,7 +240,7 @@ pub(super) enum ConfigTarget {
 }
 
 impl ConfigTarget {
-    /// Checks the client's rights, and then the type and the name.
+    /// Checks the client's permissions, and then the type and the name.
     pub(super) fn authorize(
         context: &RequestContext,
         rights: &Rights,

@@ -4,7 +4,7 @@
 //!   not wait for it.
 //! - The new log start offset is on disk before the response; in Kafka, the next checkpoint writes it. The next retention check deletes the
 //!   segments before it.
-//! - Rejected, like in Kafka: internal topics (INVALID_TOPIC_EXCEPTION), and topics with `cleanup.policy=compact` only (POLICY_VIOLATION).
+//! - Rejected, as in Kafka: internal topics (INVALID_TOPIC_EXCEPTION), and topics with `cleanup.policy=compact` only (POLICY_VIOLATION).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -36,7 +36,8 @@ async fn handle(
         }
     }
     reject_repeated(context, &mut wanted, &mut responses);
-    // Kafka's controller looks the topics up before the rights are checked, so a request with a timeout of 0 fails before it is authorized.
+    // Kafka's controller looks the topics up before the permissions are checked, so a request with a timeout of 0 fails before it is
+    // authorized.
     wanted.retain(|(requested, selector)| {
         let (name, error) = if request.timeout_ms <= 0 {
             (None, refuse(ErrorCode::REQUEST_TIMED_OUT, "The timeout must be more than 0."))
@@ -98,7 +99,7 @@ fn reject_repeated(
     responses.extend(rejected.into_values().map(|requested| to_response(requested, Err(error.clone()))));
 }
 
-/// Checks the client's right to delete the topic, and its quota.
+/// Checks the client's permission to delete the topic, and its quota.
 fn admit(context: &RequestContext, rights: &Rights, selector: &TopicSelector) -> Result<(), ControllerError> {
     // Use the saved state, because the controller may know a topic id that the metadata cache does not have yet.
     let state = context.broker.registry.cluster_state();

@@ -1,6 +1,6 @@
 //! DescribeProducers (key 61), version 0.
 //!
-//! Lists the idempotent and transactional producers of partitions. Followers answer too, like in Kafka.
+//! Lists the idempotent and transactional producers of partitions. Followers answer too, as in Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
 

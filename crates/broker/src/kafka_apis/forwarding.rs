@@ -1,6 +1,6 @@
 //! Forwards admin requests to the controller (KIP-590), so that a client can send them to any broker.
 //!
-//! The broker that has the client's connection checks its rights and its quotas, and forwards only the parts that have passed. The
+//! The broker that has the client's connection checks its permissions and its quotas, and forwards only the parts that have passed. The
 //! controller trusts other brokers, so unlike in Kafka, the request needs no envelope with the client's principal.
 
 use std::time::Duration;

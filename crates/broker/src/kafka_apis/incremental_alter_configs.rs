@@ -43,7 +43,7 @@ pub(super) async fn handle(
             let message = format!("The request names {} more than once.", resource.resource_name);
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
         }
-        // As in Kafka, a malformed request is refused before the rights are checked.
+        // As in Kafka, a malformed request is refused before the permissions are checked.
         check_form(resource)?;
         Ok((
             ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?,

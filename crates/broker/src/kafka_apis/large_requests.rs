@@ -14,7 +14,7 @@ use crate::tasks::{BoxFuture, blocking};
 const LARGE_BYTES: usize = 16 * 1024;
 /// Number of large requests that run at the same time. More would leave no processor for small requests.
 const MAX_CONCURRENT: usize = 2;
-/// Limit for the elements of all arrays in a request. A decoded element takes up to some hundred bytes and some microseconds. Kafka's
+/// Limit for the elements of all arrays in a request. A decoded element takes up to a few hundred bytes and a few microseconds. Kafka's
 /// controller rejects more than 10,000 partitions in one request.
 const MAX_ELEMENTS: usize = 100_000;
 

@@ -302,7 +302,7 @@ impl KafkaApis {
         });
         let time_quota = context.quota(QuotaType::Request);
         let mut serving: ActiveRequest = match intercepted {
-            // `serve` decodes the request at once, which must happen on the blocking thread, and must count for the quota.
+            // `serve` decodes the request at once, which must happen on the blocking thread, and must count against the quota.
             None if is_large || time_quota.is_some() => Box::pin(async { (row.serve)(context, body).await }),
             None => (row.serve)(context, body),
             Some(intercepted) => Box::pin(intercepted::serve(intercepted, row, context, body)),
@@ -351,7 +351,7 @@ impl RequestHandler for KafkaApis {
             Err(reason) => return Box::pin(ready(Err(reason))),
         };
         // Until the controller's first UpdateMetadata, this broker would tell a client that no topic exists, and librdkafka then fails
-        // its records for good. Kafka accepts no connection until then. We hold back requests instead, so that a client needs no
+        // its records permanently. Kafka accepts no connection until then. We hold back requests instead, so that a client needs no
         // reconnect. They cannot keep the controller out, because it has a listener of its own. It sends the roles before the metadata,
         // so those have arrived too.
         if context.session.is_broker || self.broker.metadata_cache.is_loaded() {

@@ -6,7 +6,7 @@
 //! - All records are validated, also in compressed batches (Kafka: `LogValidator`). The batch is then stored unchanged, except for the
 //!   largest timestamp in its header, unless the topic's `compression.type` names another codec.
 //! - Topic ids are supported in version 13, and the current leader in the response from version 10 (KIP-951).
-//! - Versions 0 to 2 close the connection, like in Kafka 4, although ApiVersions lists them.
+//! - Versions 0 to 2 close the connection, as in Kafka 4, although ApiVersions lists them.
 //! - The first batch of a transaction waits for the coordinator, and so do later requests of the connection.
 //! - A batch is rejected as a whole. `record_errors` names the records with a missing key or a bad timestamp (KIP-467).
 
@@ -252,8 +252,8 @@ impl RequestAppender {
         (ProduceResponse { responses, ..Default::default() }, self.waiting)
     }
 
-    /// A request with a transactional batch needs a transactional id, and the right to write with it. In any other request, that id has no
-    /// meaning. As in Kafka, this is the first check, and it fails all partitions.
+    /// A request with a transactional batch needs a transactional id, and the permission to write with it. In any other request, that id
+    /// has no meaning. As in Kafka, this is the first check, and it fails all partitions.
     fn authorize_transaction(&self, rights: &Rights) -> Result<(), ErrorCode> {
         let partitions = self.request.topic_data.iter().flat_map(|topic| &topic.partition_data);
         let is_transactional = |records: &Bytes| {

@@ -45,7 +45,7 @@ impl RequestContext {
     /// # Errors
     /// THROTTLING_QUOTA_EXCEEDED if the client is over its quota already. Versions without this error are only throttled.
     pub(super) fn record_mutations(&self, partitions: usize) -> Result<(), ControllerError> {
-        // The controller rejects a larger creation. Counting it would lock the client out for a typing error.
+        // The controller rejects a larger creation. Counting it would lock the client out for a typo.
         let is_possible = self.api == ApiKey::DeleteTopics || partitions <= MAX_PARTITIONS_PER_REQUEST;
         let quota = self.quota(QuotaType::ControllerMutation).filter(|_| partitions > 0 && is_possible);
         let Some(quota) = quota else { return Ok(()) };

@@ -170,7 +170,7 @@ impl SocketServer {
         self.stop.send_replace(true);
         let drained = async {
             for acceptor in &mut self.acceptors {
-                // If an acceptor has panicked, its connections are closed already.
+                // If an acceptor has panicked, its connections are already closed.
                 let _ended = (&mut acceptor.task).await;
             }
         };

@@ -138,7 +138,7 @@ impl ClientQuota {
         let millis = (self.record(0.0) - self.burst()) / self.rate * 1_000.0;
         let time = Duration::from_millis(millis.round().clamp(0.0, f64::from(i32::MAX)) as u64);
         match self.quota_type {
-            // Like in Kafka, one slow request does not cause a long pause.
+            // As in Kafka, one slow request does not cause a long pause.
             QuotaType::Request => time.min(self.manager.window),
             _ => time,
         }

@@ -1,6 +1,6 @@
 //! Connections in memory, for tests in virtual time.
 //!
-//! Such tests cannot use sockets. Tokio's paused clock advances as soon as all tasks wait, also while the kernel is still moving bytes.
+//! Such tests cannot use sockets. Tokio's paused clock advances as soon as all tasks wait, even while the kernel is still moving bytes.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! [`ListenerSecurity`]: TLS and SASL of a running listener, and how the brokers of a cluster log in to each other (security_55).
+//! [`ListenerSecurity`]: TLS and SASL of a running listener, and how the brokers of a cluster log in to each other (behaviour security_55).
 
 use std::net::SocketAddr;
 use std::sync::Arc;

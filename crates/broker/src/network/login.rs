@@ -157,7 +157,7 @@ const CROWDED_LOGIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Counts the connections of a listener from `accept` to the end of their TLS handshake and login.
 ///
-/// Such connections hold at most 48 MiB on a listener (security_37):
+/// Such connections hold at most 48 MiB on a listener (behaviour security_37):
 ///
 /// - [`MAX_PENDING_LOGINS`] connections with less than 256 KiB each: the buffers of a TLS handshake, and one small frame.
 /// - [`MAX_LARGE_TOKENS`] of them with up to 4 MiB more: a token of `sasl.server.max.receive.size` (512 KiB), and its decoded copies.
@@ -195,7 +195,7 @@ impl PendingLogins {
         place
     }
 
-    /// Waits for the right to use a blocking thread. The logs need those threads too.
+    /// Waits for a permit to use a blocking thread. The logs need those threads too.
     pub(super) async fn permit_for(&self, check: &SlowCheck) -> Option<OwnedSemaphorePermit> {
         Arc::clone(if check.reads_keys() { &self.key_reads } else { &self.password_checks })
             .acquire_owned()

@@ -118,7 +118,7 @@ pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut dyn
     let mut stopping = shared.stopping.clone();
     let mut discarded = vec![0; 16 * 1024];
     let closed = async {
-        // It fails if this side is closed already.
+        // It fails if this side is already closed.
         let _closed = stream.shutdown().await;
         while matches!(stream.read(&mut discarded).await, Ok(1..)) {}
     };

@@ -58,7 +58,7 @@ pub(crate) fn create_context(
 ) -> Result<BrokerContext, BrokerError> {
     let clock = faults.machine.clock.clone();
     let mut disk_reserve = DiskReserve::new(data_dir.file_system().clone(), data_dir.path());
-    // The startup must write files, also if the disk is full.
+    // The startup must write files, even if the disk is full.
     disk_reserve.free();
     let registry = match cluster {
         RegistryOwner::Shared(registry) => registry.clone(),

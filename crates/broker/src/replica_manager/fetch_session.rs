@@ -297,7 +297,7 @@ pub(crate) struct CachedPartitions {
     waiter: Arc<Waiter>,
     /// The time of a follower's last fetch in this session.
     clock: Arc<SessionClock>,
-    /// The version of the client's rights at the last request.
+    /// The version of the client's permissions at the last request.
     rights_version: u64,
 }
 
@@ -422,7 +422,7 @@ impl CachedPartitions {
         }
     }
 
-    /// Makes all partitions due if the client's rights have changed, so that idle ones are authorized again, too.
+    /// Makes all partitions due if the client's permissions have changed, so that idle ones are authorized again, too.
     pub(crate) fn set_rights_version(&mut self, version: u64) {
         if std::mem::replace(&mut self.rights_version, version) != version {
             (0..self.partitions.len()).for_each(|index| self.set_due(index));

@@ -9,7 +9,7 @@ use super::{HostedPartition, HostedTopic, HostedTopics, ReplicaManager};
 use crate::cluster_state::ClusterState;
 
 impl ReplicaManager {
-    /// Waits until the log directory has failed, and returns the cause. Returns at once if it has failed already.
+    /// Waits until the log directory has failed, and returns the cause. Returns at once if it has already failed.
     pub(crate) async fn wait_for_log_dir_failure(&self) -> String {
         loop {
             if let Some(failure) = self.logs.failures().failure() {
@@ -26,7 +26,7 @@ impl ReplicaManager {
 
     /// Stops serving all partitions because the log directory has failed (Kafka: `ReplicaManager.handleLogDirFailure`).
     ///
-    /// All requests get KAFKA_STORAGE_ERROR, also those that are waiting, and so does the controller for LeaderAndIsr. Blocking.
+    /// All requests get KAFKA_STORAGE_ERROR, including those that are waiting, and so does the controller for LeaderAndIsr. Blocking.
     pub(crate) fn go_offline(&self) {
         let _changing = self.topics_lock.lock();
         if self.offline.swap(true, Ordering::SeqCst) {
@@ -75,7 +75,7 @@ impl ReplicaManager {
         self.offline.store(false, Ordering::SeqCst);
     }
 
-    /// Deletes the logs that are not assigned to this broker, also those without a role yet, and those whose deletion failed before.
+    /// Deletes the logs that are not assigned to this broker, including those without a role yet, and those whose deletion failed before.
     /// Blocking.
     pub(crate) fn remove_stray_logs(&self, state: &ClusterState) {
         if self.is_offline() {

@@ -458,7 +458,7 @@ fn failed(error_code: ErrorCode) -> AlterPartitionResponse {
 pub(super) struct LocalLogs<'a>(pub(super) &'a ReplicaManager);
 
 impl LocalLogs<'_> {
-    /// The partition, unless its topic was deleted and created again since.
+    /// The partition, unless its topic was deleted and recreated since.
     fn partition(&self, followed: &FollowedPartition) -> Result<Arc<Partition>, ErrorCode> {
         let name = &followed.name;
         self.0.partition_of(&name.topic, followed.topic_id, name.partition)

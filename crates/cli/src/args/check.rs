@@ -113,7 +113,7 @@ pub(crate) struct CheckArgs {
     /// Write the report as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
-    /// Write the report as one HTML file, with a time line of faults, leaders and the rate of each client
+    /// Write the report as one HTML file, with a timeline of faults, leaders and the rate of each client
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Keep all output of the program, in one file for each run

@@ -176,7 +176,7 @@ impl PartDecoder {
         }
         let subject = format!("{topic}-{}", of_part(self.part, "key", "value"));
         let exists = match has_subject(registry, &subject).await {
-            // The login may have rights only for the subjects that exist.
+            // The login may have permissions only for the subjects that exist.
             Err(error) if error.kind() == ErrorKind::Denied && self.part == Part::Key => false,
             exists => exists?,
         };

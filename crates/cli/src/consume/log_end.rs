@@ -1,6 +1,6 @@
 //! Lets `-e` (exit at the end) finish a partition that will never deliver a record at the expected end offset.
 //!
-//! That happens after auto.offset.reset has moved the position, in a topic that was created again, and within an open transaction.
+//! That happens after auto.offset.reset has moved the position, in a topic that was recreated, and within an open transaction.
 
 use milena::TopicPartition;
 use milena::consumer::StartAt;

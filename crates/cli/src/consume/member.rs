@@ -312,7 +312,7 @@ impl MemberProgress {
         }
     }
 
-    /// Drops an offset that can never be committed, for example because its topic was created again.
+    /// Drops an offset that can never be committed, for example because its topic was recreated.
     fn drop_refused(&mut self, error: &milena::Error) {
         if let (ErrorKind::CommitFailed, Some(topic), Some(partition)) =
             (error.kind(), error.topic(), error.partition())

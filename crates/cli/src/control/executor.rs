@@ -163,7 +163,7 @@ impl Executor {
             scenario.send_replace(());
             scenario.closed().await;
         }
-        // A fault that cannot end must not keep the others active. It is no error if its timer or a scenario has ended it meanwhile.
+        // A fault that cannot end must not keep the others active. It is not an error if its timer or a scenario has ended it meanwhile.
         let mut outcome = Ok(());
         for handle in cleanup.faults {
             if self.end_fault(handle).await.is_err() {

@@ -134,7 +134,7 @@ impl FaultJournal {
         self.end_where(|fault| is_ended_by(&fault.command, command));
     }
 
-    /// Ends one fault. If that needs a command, returns the command instead. A fault that has ended is no error.
+    /// Ends one fault. If that needs a command, returns the command instead. A fault that has ended is not an error.
     pub(super) fn end(&mut self, handle: u64) -> Result<Option<Command>, ControlError> {
         if !(1..=self.last_handle).contains(&handle) {
             return Err(ControlError::failed(format!("unknown fault {handle}: `status` lists the faults")));

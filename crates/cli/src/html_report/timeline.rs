@@ -1,4 +1,4 @@
-//! The time line of a report: faults, leaders and the rate of each client, in rows with one time axis.
+//! The timeline of a report: faults, leaders and the rate of each client, in rows with one time axis.
 //!
 //! Positions are percentages, so the drawing fits any width, and its text keeps its size.
 

@@ -67,7 +67,7 @@ pub(crate) fn kill_process_group(child: &mut Child) {
     let _ = child.kill();
 }
 
-/// The directory inherits the rights of its parent.
+/// The directory inherits the permissions of its parent.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir(dir)
 }

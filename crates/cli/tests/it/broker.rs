@@ -1,4 +1,4 @@
-//! `milena broker`, also after it was killed.
+//! `milena broker`, even after it was killed.
 
 use std::io::Write as _;
 use std::net::TcpListener;

@@ -315,9 +315,9 @@ impl Drop for Running {
     }
 }
 
-/// Lets the commands start with the default action for SIGHUP, also if the tests run under `nohup`.
+/// Lets the commands start with the default action for SIGHUP, even if the tests run under `nohup`.
 ///
-/// A child inherits an ignored signal, and the command respects that, so a test that stops it with SIGHUP would wait for ever. A handler is
+/// A child inherits an ignored signal, and the command respects that, so a test that stops it with SIGHUP would wait forever. A handler is
 /// not inherited. So if this process ignores SIGHUP, it gets a handler that does nothing instead, and still survives its terminal.
 fn stop_passing_on_ignored_sighup() {
     static ONCE: Once = Once::new();

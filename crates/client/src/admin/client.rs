@@ -62,7 +62,7 @@ impl AdminBuilder {
     }
 }
 
-/// Manages a Kafka cluster: its topics, settings, replicas, groups, transactions and rights.
+/// Manages a Kafka cluster: its topics, settings, replicas, groups, transactions and permissions.
 ///
 /// Each method returns an [`AdminRequest`](super::AdminRequest). Set its options first; awaiting it sends the request.
 /// Requests can run at the same time. The client is cheap to clone, and closes when the last clone is dropped.

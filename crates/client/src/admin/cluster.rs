@@ -86,7 +86,7 @@ impl Admin {
         })
     }
 
-    /// Removes the registration of a broker that has left the cluster for good. Its replicas stay assigned to it.
+    /// Removes the registration of a broker that has left the cluster permanently. Its replicas stay assigned to it.
     pub fn unregister_broker(&self, broker_id: NodeId) -> AdminRequest<()> {
         AdminRequest::new(self, async move |call: Call| {
             let response = call

@@ -50,7 +50,7 @@ impl NewDelegationToken {
 pub struct DelegationToken {
     /// Its id, which is the user name in a login.
     pub token_id: String,
-    /// The principal whose rights it has.
+    /// The principal whose permissions it has.
     pub owner: String,
     /// The other principals that may renew it.
     pub renewers: Vec<String>,

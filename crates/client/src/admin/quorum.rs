@@ -132,7 +132,7 @@ impl Admin {
         })
     }
 
-    /// Removes the registration of a controller that has left the cluster for good.
+    /// Removes the registration of a controller that has left the cluster permanently.
     pub fn unregister_controller(&self, controller_id: NodeId) -> AdminRequest<()> {
         AdminRequest::new(self, async move |call: Call| {
             let response = call

@@ -111,7 +111,7 @@ impl NewPartitions {
 pub struct CreatedTopic {
     /// Its id; zero from brokers before Kafka 2.8.
     pub id: Uuid,
-    /// Its number of partitions. None from brokers before Kafka 2.4, and without the right to describe the topic.
+    /// Its number of partitions. None from brokers before Kafka 2.4, and without the permission to describe the topic.
     pub partitions: Option<i32>,
     /// The number of replicas of each partition. None in the same cases.
     pub replication_factor: Option<i16>,

@@ -51,7 +51,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 /// The pause before the second round. Brokers normally learn of a change within milliseconds.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Checks each address of a cluster, the metadata of each broker, the partitions, the certificates and the user's rights.
+/// Checks each address of a cluster, the metadata of each broker, the partitions, the certificates and the user's permissions.
 ///
 /// It changes nothing, and needs only a client's permissions. A check that lacks a permission is listed in [`Report::skipped`].
 #[derive(Clone, Debug)]

@@ -106,7 +106,7 @@ pub struct StepFailure {
     pub kind: FailureKind,
     /// The error that a client gets.
     pub reason: String,
-    /// Whether the listener has another security.protocol than the client. The report has that as the code of a finding.
+    /// Whether the listener has a different security.protocol than the client. The report has that as the code of a finding.
     #[serde(skip)]
     pub(super) is_wrong_protocol: bool,
 }
@@ -148,7 +148,7 @@ named_enum! {
     }
 }
 
-/// A problem, with its consequences and its way out.
+/// A problem, with its consequences and its remedy.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
@@ -190,7 +190,7 @@ named_enum! {
         ConnectionClosed = "connection_closed",
         /// A program other than a broker listens at an address.
         NotABroker = "not_a_broker",
-        /// The listener has another security.protocol than the client.
+        /// The listener has a different security.protocol than the client.
         WrongSecurityProtocol = "wrong_security_protocol",
         /// The client or the broker has refused the TLS handshake.
         TlsFailed = "tls_failed",
@@ -212,7 +212,7 @@ named_enum! {
         BelowMinIsr = "below_min_isr",
         /// A named topic does not exist.
         TopicMissing = "topic_missing",
-        /// The user lacks a right on a named topic or group.
+        /// The user lacks a permission on a named topic or group.
         MissingRight = "missing_right",
         /// The certificate of a broker or of the client expires soon.
         CertificateEndsSoon = "certificate_ends_soon",

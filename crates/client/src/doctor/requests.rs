@@ -126,7 +126,7 @@ async fn topic_access<C: Connector>(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION => {
                 Ok(TopicAccess::Missing)
             }
-            // A user who sees a topic has at least one right on it.
+            // A user who sees a topic has at least one permission on it.
             ErrorCode::NONE if topic.topic_authorized_operations <= 0 => {
                 Err("the broker does not report permissions".to_owned())
             }
@@ -140,7 +140,7 @@ async fn topic_access<C: Connector>(
     names.iter().map(access).collect()
 }
 
-/// Sends the heartbeat of a member that does not exist. Each broker checks the right to read the group before anything else.
+/// Sends the heartbeat of a member that does not exist. Each broker checks the permission to read the group before anything else.
 async fn may_join<C: Connector>(probe: &mut Probe<C>, group: &str) -> Result<bool, String> {
     let request = HeartbeatRequest {
         group_id: group.to_owned(),

@@ -72,8 +72,8 @@ impl GroupConsumer {
 
 /// Runs a handler for each record of a [`GroupConsumer`], made by [`GroupConsumer::process`].
 ///
-/// No commit passes a record until its handler has succeeded, or its dead letter is acknowledged. That holds with and without
-/// auto-commit. After a crash, records come again: a handler must be able to repeat its work.
+/// No commit moves past a record until its handler has succeeded, or its dead letter is acknowledged. That holds with and without
+/// auto-commit. After a crash, records are redelivered: a handler must be able to repeat its work.
 #[derive(Debug)]
 #[must_use = "a processor does nothing until it is run"]
 pub struct Processor {
@@ -146,7 +146,7 @@ impl Processor {
     /// Sets how many records of a partition may wait until the partition pauses (10 times the concurrency, at least 1,000).
     ///
     /// A record waits until it and all earlier ones of its partition are finished, because no commit can cover it before. So this also limits
-    /// how many finished records come again if a slow record misses the [`drain_timeout`](Self::drain_timeout).
+    /// how many finished records are redelivered if a slow record misses the [`drain_timeout`](Self::drain_timeout).
     pub fn max_waiting_records(mut self, records: usize) -> Self {
         self.waiting_records = Some(records);
         self
@@ -196,7 +196,7 @@ impl Processor {
     /// [`drain_timeout`](Self::drain_timeout), and when its partition is lost.
     ///
     /// If this future is dropped, or the consumer is [closed](crate::consumer::GroupControl::close), all handlers are dropped at once.
-    /// Their records come again.
+    /// Their records are redelivered.
     ///
     /// # Errors
     /// After each error, the processor first shuts down as usual.

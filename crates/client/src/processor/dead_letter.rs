@@ -41,7 +41,7 @@ impl DeadLetterTopic {
         // With its old timestamp, retention could delete the dead letter at once.
         let copy = Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);
         let queued = self.producer.send(copy);
-        // The dead letter stays in the trace of its record, also if the processor runs in another one.
+        // The dead letter stays in the trace of its record, even if the processor runs in another one.
         #[cfg(feature = "opentelemetry")]
         let queued = opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());
         match queued.await?.await {

@@ -117,7 +117,7 @@ impl OffsetTracker {
         self.safe_offset
     }
 
-    /// Returns the number of records from the oldest unfinished one on. They come again after a crash. Do not poll while it is large.
+    /// Returns the number of records from the oldest unfinished one on. They are redelivered after a crash. Do not poll while it is large.
     pub fn waiting(&self) -> usize {
         self.window.len()
     }

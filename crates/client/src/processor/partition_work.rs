@@ -268,7 +268,8 @@ impl PartitionWork {
         }
     }
 
-    /// Notes that a record cannot be finished before `at`. If the drain ends before, all later records come again anyway, and none of them starts.
+    /// Notes that a record cannot be finished before `at`. If the drain ends before, all later records are redelivered anyway, and none of
+    /// them starts.
     pub(super) fn note_delay(&mut self, place: Place, at: Instant) {
         if let WorkPhase::Draining { limit, deadline } = &mut self.phase
             && at >= *deadline

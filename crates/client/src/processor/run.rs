@@ -231,7 +231,7 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         let mut now = self.control.clock.now();
         let end_at = now + POLL_TIME_MAX;
         for _ in 0..POLLS_MAX {
-            // After a freeze of the process, no task starts until the coordinator has confirmed the membership (consumer_98).
+            // After a freeze of the process, no task starts until the coordinator has confirmed the membership (behaviour consumer_98).
             if now >= end_at || !self.control.handle.is_readable(now) {
                 break;
             }

@@ -444,7 +444,7 @@ impl Scheduler {
         }
         let reason = match &self.rules.dead_letter_topic {
             None => "the processor has no dead-letter topic",
-            // A pattern can match the dead-letter topic. The record would then circle for ever.
+            // A pattern can match the dead-letter topic. The record would then circle forever.
             Some(topic) if *topic == partition.topic => "it is already in the dead-letter topic",
             Some(topic) => {
                 tracing::warn!(%partition, offset, attempts, %error, "sending a record to the dead-letter topic {topic}");

@@ -171,7 +171,7 @@ impl<F: Future> TaskPool<F> {
     }
 
     pub(super) fn cancel(&mut self, index: usize) {
-        // The task's result is decided already. A panic of its destructors must not keep the others from their commit.
+        // The task's result is already decided. A panic of its destructors must not keep the others from their commit.
         if catch_unwind(AssertUnwindSafe(|| self.futures[index].set(None))).is_err() {
             tracing::warn!("a handler panicked while it was being dropped");
         }

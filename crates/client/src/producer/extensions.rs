@@ -122,7 +122,7 @@ impl BatchObserver for Interceptors {
 /// ```
 pub trait Partitioner: Send + Sync + Debug {
     /// Returns the partition of a record that has none, or [`None`] to let the producer choose. If the topic does not have this
-    /// partition, also after a refresh, `send` fails with [`ErrorKind::UnknownPartition`](crate::ErrorKind::UnknownPartition).
+    /// partition, even after a refresh, `send` fails with [`ErrorKind::UnknownPartition`](crate::ErrorKind::UnknownPartition).
     ///
     /// `send` and `try_send` call this at most once, on the caller's thread. The topic has at least one partition.
     fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32>;

@@ -81,7 +81,7 @@ impl TransactSession {
     /// Waits for records, and begins their transaction. The batch takes the results of polls until it has max.poll.records or no more
     /// are fetched. Returns None when the consumer was closed through its [control](Self::control).
     ///
-    /// If the previous batch is not committed, its records come again. Dropping this future loses no records.
+    /// If the previous batch is not committed, its records are redelivered. Dropping this future loses no records.
     ///
     /// # Errors
     /// The errors of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call
@@ -155,7 +155,7 @@ impl TransactSession {
     }
 }
 
-/// Consumed records with their transaction. If it is dropped without a commit, the transaction is aborted, and the records come again.
+/// Consumed records with their transaction. If it is dropped without a commit, the transaction is aborted, and the records are redelivered.
 #[derive(Debug)]
 #[must_use = "a batch that is dropped is aborted: call `commit`"]
 pub struct TransactBatch<'a> {
@@ -178,7 +178,7 @@ impl Drop for TransactBatch<'_> {
 pub enum TransactionOutcome {
     /// The results and the offsets are committed.
     Committed,
-    /// Nothing is committed, for this reason. The records come again.
+    /// Nothing is committed, for this reason. The records are redelivered.
     Aborted(Error),
 }
 
@@ -218,7 +218,7 @@ impl TransactBatch<'_> {
     /// [`TransactSession::next`] waits for it.
     ///
     /// # Errors
-    /// The transaction was aborted for a reason that would repeat, such as a missing right. Or max.block.ms has passed, or the
+    /// The transaction was aborted for a reason that would repeat, such as a missing permission. Or max.block.ms has passed, or the
     /// producer has failed.
     pub async fn commit(&mut self) -> Result<TransactionOutcome> {
         self.transaction.producer.clock.process.check()?;

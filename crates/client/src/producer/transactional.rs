@@ -59,7 +59,7 @@ impl TransactionalProducerBuilder {
     /// future is dropped, they may be fenced anyway. Kafka: `initTransactions`.
     ///
     /// # Errors
-    /// A setting is invalid, the client has no right to the id, or the coordinator has not answered within max.block.ms.
+    /// A setting is invalid, the client has no permission to the id, or the coordinator has not answered within max.block.ms.
     pub async fn build(self) -> Result<TransactionalProducer> {
         let producer = self.producer.start()?;
         let Some(handle) = producer.shared.transactions().cloned() else {
@@ -263,7 +263,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Adds the positions of a [`GroupConsumer`](crate::GroupConsumer) to the transaction. The commit then covers all records that its
-    /// polls have returned, also those that are not [stored](GroupControl::store). If this future is dropped, the offsets are
+    /// polls have returned, including those that are not [stored](GroupControl::store). If this future is dropped, the offsets are
     /// still sent.
     ///
     /// After an abort, call [`GroupControl::rewind`] to get these records again. A seek forgets the old position, so seek only between
@@ -312,7 +312,7 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Runs the first phase of a two-phase commit: waits for all records and offsets (KIP-939). The transaction then stays open, also if it
+    /// Runs the first phase of a two-phase commit: waits for all records and offsets (KIP-939). The transaction then stays open, even if it
     /// is dropped, until `commit`, `abort` or [`TransactionalProducer::complete`]. If this future is dropped, call it again to continue.
     ///
     /// # Errors

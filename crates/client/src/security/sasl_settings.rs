@@ -1,4 +1,4 @@
-//! Builds a [`Sasl`] from sasl.mechanism, sasl.jaas.config and the settings that belong to them (security_28).
+//! Builds a [`Sasl`] from sasl.mechanism, sasl.jaas.config and the settings that belong to them (behaviour security_28).
 
 use milena_security::SecurityError;
 use milena_security::jaas::LoginModule;

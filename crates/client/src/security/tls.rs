@@ -1,4 +1,4 @@
-//! [`Tls`], and certificates that change while a client runs (security_11).
+//! [`Tls`], and certificates that change while a client runs (behaviour security_11).
 
 use std::fmt;
 use std::path::PathBuf;

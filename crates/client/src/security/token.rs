@@ -44,7 +44,7 @@ impl Token {
 
 /// The source of a client's tokens. Closures that return a future implement it.
 ///
-/// A client calls it at its start and before each token expires, also while it is idle. One call serves all its connections. The
+/// A client calls it at its start and before each token expires, even while it is idle. One call serves all its connections. The
 /// future runs on the client's own tokio runtime, so it must not block.
 pub trait TokenProvider: Send + Sync + 'static {
     /// Returns a new token.

@@ -1,4 +1,4 @@
-//! [`TokenCache`]: keeps a valid token for all connections of a client (security_22).
+//! [`TokenCache`]: keeps a valid token for all connections of a client (behaviour security_22).
 //!
 //! Kafka: `ExpiringCredentialRefreshingLogin`.
 

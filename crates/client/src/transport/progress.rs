@@ -1,4 +1,4 @@
-//! [`ProgressReporter`]: shows the core that a slow link still moves bytes, so that it does not count as silent (unhealthy_60).
+//! [`ProgressReporter`]: shows the core that a slow link still moves bytes, so that it does not count as silent (behaviour unhealthy_60).
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

@@ -28,7 +28,7 @@ impl TcpConnector {
 
     fn socket_for(&self, address: SocketAddr) -> io::Result<TcpSocket> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        // Nagle's algorithm would delay small requests (field_18).
+        // Nagle's algorithm would delay small requests (behaviour field_18).
         socket.set_nodelay(true)?;
         SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE_TIME))?;
         if let Some(bytes) = self.send_buffer {

@@ -1,4 +1,4 @@
-//! TLS on top of the stream of a [`Connector`], and the errors if only one side uses it (security_12).
+//! TLS on top of the stream of a [`Connector`], and the errors if only one side uses it (behaviour security_12).
 //!
 //! Kafka: `SslTransportLayer`.
 
@@ -95,7 +95,8 @@ impl<C: Connector> ChannelBuilder<C> {
     }
 }
 
-/// Prefers the broker's alert to a failed write. In TLS 1.3 a broker refuses a client certificate after the handshake (security_10).
+/// Prefers the broker's alert to a failed write. In TLS 1.3 a broker refuses a client certificate after the handshake (behaviour
+/// security_10).
 pub(crate) async fn alert_or<S: AsyncRead + AsyncWrite + Unpin>(
     error: io::Error,
     stream: &mut TlsStream<S>,

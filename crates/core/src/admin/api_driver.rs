@@ -75,7 +75,7 @@ struct Batch {
     last_error: Option<Arc<str>>,
     /// Whether the current request changes the cluster.
     is_change: bool,
-    /// Whether an earlier request may have made the change (admin_06).
+    /// Whether an earlier request may have made the change (behaviour admin_06).
     is_repeated: bool,
     /// The broker that answered the last request that could have gone to any broker.
     source: Option<NodeId>,
@@ -234,7 +234,7 @@ impl AdminApiDriver {
         self.submitted.insert(token, (now + interval, batch));
     }
 
-    /// Fails the items whose broker is unreachable when their check is due, if the call can succeed without them (metadata_67).
+    /// Fails the items whose broker is unreachable when their check is due, if the call can succeed without them (behaviour metadata_67).
     fn skip_unreachable_brokers(&mut self, client: &mut ClientCore, now: Instant) {
         if !self.handler.skips_unreachable_brokers || !self.results.iter().flatten().any(Result::is_ok) {
             return;

@@ -80,7 +80,7 @@ impl<S> ClientEngine<S> {
         }
     }
 
-    /// Sets whether requests in flight still wait for a broker that has left the metadata (connections_17).
+    /// Sets whether requests in flight still wait for a broker that has left the metadata (behaviour connections_17).
     pub(crate) fn set_awaits_removed_brokers(&mut self, awaits: bool) {
         self.client.network.awaits_removed_brokers = awaits;
     }

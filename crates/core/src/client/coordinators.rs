@@ -80,7 +80,7 @@ impl Coordinators {
         }
     }
 
-    /// Like [`known`](Self::known), for the target of a request. `None` if that is no coordinator.
+    /// Like [`known`](Self::known), for the target of a request. `None` if that is not a coordinator.
     pub(super) fn known_for(&self, target: &Target) -> Option<NodeId> {
         match target {
             Target::Coordinator(key) => self.known(key),

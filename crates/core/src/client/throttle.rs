@@ -98,7 +98,7 @@ const fn first_version(api: ApiKey) -> Option<i16> {
         | ApiKey::IncrementalAlterConfigs
         | ApiKey::OffsetDelete
         | ApiKey::ListPartitionReassignments => Some(0),
-        // Telemetry is left out, because it must not delay records (admin_19).
+        // Telemetry is left out, because it must not delay records (behaviour admin_19).
         _ => None,
     }
 }

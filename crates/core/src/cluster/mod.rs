@@ -104,7 +104,7 @@ impl Cluster {
         self.id.as_ref()
     }
 
-    /// The cluster id that all nodes must have, also during a rebootstrap. `None` until a broker has sent one.
+    /// The cluster id that all nodes must have, even during a rebootstrap. `None` until a broker has sent one.
     pub fn expected_id(&self) -> Option<&Arc<str>> {
         self.id.as_ref().or(self.former_id.as_ref())
     }

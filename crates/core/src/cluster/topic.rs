@@ -20,7 +20,7 @@ const TOUCH_RESOLUTION_NANOS: u64 = 1_000_000_000;
 pub struct TopicInfo {
     /// The name.
     pub name: Arc<str>,
-    /// The topic id. It changes when the topic is deleted and created again. Zero for brokers before Metadata version 10 (KIP-516).
+    /// The topic id. It changes when the topic is deleted and recreated. Zero for brokers before Metadata version 10 (KIP-516).
     pub id: Uuid,
     /// True for Kafka's own topics, such as `__consumer_offsets`.
     pub is_internal: bool,

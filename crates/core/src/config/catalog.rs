@@ -27,7 +27,7 @@ pub struct CatalogEntry {
     pub default: &'static str,
     /// What the clients do with it.
     pub support: Support,
-    /// The meaning, or the reason with the way out. Empty if the setting is a row of a configuration, which has its own text.
+    /// The meaning, or the reason with the remedy. Empty if the setting is a row of a configuration, which has its own text.
     pub note: &'static str,
 }
 

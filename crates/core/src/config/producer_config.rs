@@ -215,7 +215,7 @@ impl ProducerConfig {
         self.buffer_memory / 100 * usize::from(self.suspect_memory_percent)
     }
 
-    /// Returns the size to which a produce request may grow (accumulator_72).
+    /// Returns the size to which a produce request may grow (behaviour accumulator_72).
     ///
     /// Five requests of 1 MiB in flight cannot saturate a high-latency link. But a broker or a gateway may close the connection when it
     /// receives a larger request, and only an idempotent producer can then resend its batches without writing duplicates.

@@ -81,7 +81,7 @@ pub(crate) fn start_unavailable(partition: &TopicPartition, group: &str, cause: 
     cause.at(partition).context(format!("{partition}: committed offset of group `{group}` unavailable"))
 }
 
-/// The application's look-up of committed offsets has failed. Without a partition, the error concerns the whole group.
+/// The application's lookup of committed offsets has failed. Without a partition, the error concerns the whole group.
 pub(crate) fn committed_unavailable(
     group: &str,
     partition: Option<&TopicPartition>,

@@ -3,7 +3,7 @@
 //! Batches are slices of their fetch response, and keep the whole response allocated until the last of them is dropped. The memory limits
 //! count only the slices, so a few small ones could hold far more memory than allowed. Small slices are therefore copied immediately, and
 //! the [`ResponseCompactor`] copies large ones once most of their response has been read. A consumer that keeps up never copies the large
-//! ones (consumer_94).
+//! ones (behaviour consumer_94).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -29,7 +29,7 @@ pub const DECOMPRESSED_MAX: usize = 256 << 20;
 pub struct FetchedBatches {
     /// The partition.
     pub partition: TopicPartition,
-    /// The topic id, to distinguish topics that were deleted and created again. [`Uuid::ZERO`] if the broker does not provide it.
+    /// The topic id, to distinguish topics that were deleted and recreated. [`Uuid::ZERO`] if the broker does not provide it.
     pub topic_id: Uuid,
     /// The offset after the last record that consumers may read.
     pub high_watermark: i64,
@@ -98,7 +98,7 @@ impl FetchedBatches {
         self.size
     }
 
-    /// Returns the bytes that count for the limits of memory.
+    /// Returns the bytes that count against the limits of memory.
     pub(super) fn memory(&self) -> usize {
         self.memory
     }
@@ -405,7 +405,7 @@ impl BatchOrigin {
         lease.0.fetch_max(next_offset, Ordering::Relaxed) != StreamLease::ENDED
     }
 
-    /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (consumer_27).
+    /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (behaviour consumer_27).
     ///
     /// Does nothing if the partition has had a seek or a new assignment since the poll.
     pub fn stop_at(&self, partition: &TopicPartition, offset: i64) {

@@ -131,7 +131,7 @@ impl Fetcher {
         }
     }
 
-    /// Resets the position (auto.offset.reset) when a topic was deleted and created again, because it belongs
+    /// Resets the position (auto.offset.reset) when a topic was deleted and recreated, because it belongs
     /// to the old log.
     fn leave_deleted_log(&self, partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         let Some(known) = turn.state.subscription.get(partition) else { return };
@@ -413,7 +413,7 @@ fn is_online(partition: Option<&PartitionInfo>, replica: NodeId) -> bool {
         .is_some_and(|info| info.replicas.contains(&replica) && !info.offline_replicas.contains(&replica))
 }
 
-/// Connects to the leader while the start of a partition is looked up. That saves the time of a handshake (consumer_78).
+/// Connects to the leader while the start of a partition is looked up. That saves the time of a handshake (behaviour consumer_78).
 fn connect_early(partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
     let state = turn.state.subscription.get(partition).map(|known| known.state);
     if matches!(state, Some(FetchState::AwaitCommitted | FetchState::AwaitOffset(_)))

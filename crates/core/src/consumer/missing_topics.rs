@@ -13,7 +13,7 @@ use crate::time::Instant;
 
 /// Assigned topics that do not exist according to a broker: they were deleted, or not created yet.
 ///
-/// A consumer waits for them without a limit, like in Kafka, unless `milena.missing.topic.timeout.ms` is set.
+/// A consumer waits for them without a limit, as in Kafka, unless `milena.missing.topic.timeout.ms` is set.
 #[derive(Debug, Default)]
 pub(super) struct MissingTopics {
     /// When a broker first reported it.
@@ -59,7 +59,7 @@ pub(super) fn refused_topics(metadata: &Metadata) -> impl Iterator<Item = (&Arc<
 }
 
 /// Notices brokers whose metadata has no topic ids, for the groups whose coordinators assign partitions by topic id: share groups and those
-/// of KIP-848. A member cannot tell which topic such an assignment means, so it would wait for ever without this error.
+/// of KIP-848. A member cannot tell which topic such an assignment means, so it would wait forever without this error.
 #[derive(Debug, Default)]
 pub(super) struct TopicIdCheck {
     is_reported: bool,

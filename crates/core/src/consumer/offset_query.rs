@@ -199,7 +199,7 @@ impl OffsetQuery {
                     if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
                         refused.push(with(QueryOutcome::Refused(errors::not_authorized(partition))));
                     } else if code.is_unknown() {
-                        // Like in Java, an unexpected exception in the broker is retried (consumer_91).
+                        // As in Java, an unexpected exception in the broker is retried (behaviour consumer_91).
                         tracing::warn!(%partition, %code, "the lookup of an offset failed and will be retried");
                     } else if !code.is_retriable() {
                         refused.push(with(QueryOutcome::Refused(Error::from_code(code))));

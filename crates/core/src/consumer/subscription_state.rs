@@ -125,7 +125,7 @@ impl AssignedPartition {
         self.state == FetchState::Fetching && !self.is_paused && now >= self.retry.next_at
     }
 
-    /// Returns the id of the topic to read. With KIP-848, a new topic with the same name may belong to other members (consumer_96).
+    /// Returns the id of the topic to read. With KIP-848, a new topic with the same name may belong to other members (behaviour consumer_96).
     pub(super) fn wanted_topic_id(&self, topic: &str, cluster: &Cluster) -> Uuid {
         if self.owned_topic_id.is_zero() {
             cluster.topic_id(topic).unwrap_or(Uuid::ZERO)
@@ -304,7 +304,7 @@ impl SubscriptionState {
         replica.is_some()
     }
 
-    /// Updates the topic id from the metadata. Returns true if it has changed: the topic was deleted and created again, so the
+    /// Updates the topic id from the metadata. Returns true if it has changed: the topic was deleted and recreated, so the
     /// position and the leader epochs are not valid for the new log.
     pub(super) fn update_topic_id(&mut self, partition: &TopicPartition, topic_id: Uuid) -> bool {
         let known = self.partitions.get_mut(partition).filter(|known| known.topic_id != topic_id);
@@ -348,7 +348,7 @@ impl SubscriptionState {
         now: Instant,
     ) -> bool {
         let Some(known) = self.partitions.get_mut(partition) else { return false };
-        // Without topic ids, the topic may have been created again. Its epochs then start again at 0, so the check is
+        // Without topic ids, the topic may have been recreated. Its epochs then start again at 0, so the check is
         // not possible.
         if known.topic_id.is_zero() || leader_epoch.is_none() || leader_epoch >= known.leader_epoch {
             known.older_epoch_since = None;

@@ -1,4 +1,4 @@
-//! Builds the next snapshot from the previous one and a metadata response (metadata_05, metadata_08, metadata_09 and metadata_14).
+//! Builds the next snapshot from the previous one and a metadata response (behaviours metadata_05, metadata_08, metadata_09 and metadata_14).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ impl Merged {
 
 /// Whether the response has fewer partitions than the view, and no new topic id explains that.
 ///
-/// Without topic ids, nothing else shows that a topic was created again. With the same id, the broker usually lags behind. But during a
+/// Without topic ids, nothing else shows that a topic was recreated. With the same id, the broker usually lags behind. But during a
 /// rolling upgrade the view can be wrong too: an old broker, which sends no ids, may have added the partitions of a deleted topic to it.
 fn has_fewer_partitions(known: &TopicInfo, response: &MetadataResponseTopic) -> bool {
     (known.id.is_zero() || response.topic_id.is_zero() || known.id == response.topic_id)

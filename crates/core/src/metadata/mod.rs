@@ -170,7 +170,7 @@ impl Metadata {
         self.guard.unconfirmed.former_ids.has_unconfirmed_id(topic)
     }
 
-    /// Whether two responses in a row have had the id that the view has for this topic, from two brokers if possible (metadata_64).
+    /// Whether two responses in a row have had the id that the view has for this topic, from two brokers if possible (behaviour metadata_64).
     pub(crate) fn is_topic_id_confirmed(&self, topic: &str) -> bool {
         self.view.cluster.topic(topic).is_some_and(|topic| !topic.id.is_zero())
             && !self.new_ids.contains(topic)
@@ -577,7 +577,7 @@ pub struct LeaderHint {
     pub leader_epoch: i32,
 }
 
-/// Leader changes that are found outside of metadata responses (metadata_06, metadata_07).
+/// Leader changes that are found outside of metadata responses (behaviours metadata_06, metadata_07).
 impl Metadata {
     /// Applies a leader hint if it has a newer epoch, and the partition and the node are known. `nodes` are the endpoints in the same
     /// response. Returns true if the partition has a new leader, so that its batches need no metadata refresh.

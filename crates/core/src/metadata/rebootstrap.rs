@@ -1,4 +1,4 @@
-//! Starts again from bootstrap.servers, and decides when the client changes its cluster (metadata_60 to metadata_62).
+//! Starts again from bootstrap.servers, and decides when the client changes its cluster (behaviours metadata_60 to metadata_62).
 
 use std::sync::Arc;
 

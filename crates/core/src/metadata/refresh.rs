@@ -111,7 +111,7 @@ pub struct PlannedRequest {
     pub topics: Option<Vec<Arc<str>>>,
     /// When it became due.
     pub planned_at: Instant,
-    /// The `host:port` of the broker that gets the request, if it is known already.
+    /// The `host:port` of the broker that gets the request, if it is already known.
     pub broker: Option<Arc<str>>,
     /// The node that has answered.
     pub(super) node: Option<NodeId>,

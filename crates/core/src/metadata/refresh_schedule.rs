@@ -7,7 +7,7 @@ use crate::backoff::RetryBackoff;
 use crate::config::ClientConfig;
 use crate::time::Instant;
 
-/// The first pauses for a topic that the client has just begun to use. Kafka's brokers learn of a topic some milliseconds after its
+/// The first pauses for a topic that the client has just begun to use. Kafka's brokers learn of a topic a few milliseconds after its
 /// creation.
 const NEW_TOPIC_BACKOFFS: [Duration; 4] = [
     Duration::from_millis(4),
@@ -162,7 +162,7 @@ impl RefreshSchedule {
         if !planned.partial {
             // A response satisfies only the refreshes that were requested before its request was sent. Suppose that a broker builds its
             // response, a leader then changes, and a produce error requests a refresh while that response is still in flight. It names the
-            // old leader, so another request must follow (metadata_04).
+            // old leader, so another request must follow (behaviour metadata_04).
             self.needed = self.needed.filter(|(version, _)| *version > planned.request_version);
             self.last_full_success = Some(now);
         }
@@ -195,7 +195,8 @@ impl RefreshSchedule {
 
     /// Starts the backoff before the next request.
     pub(super) fn start_backoff(&mut self, now: Instant) {
-        // Requests about an unresponsive leader follow each other without a backoff. They must not postpone a full refresh for ever (metadata_71).
+        // Requests about an unresponsive leader follow each other without a backoff. They must not postpone a full refresh forever
+        // (behaviour metadata_71).
         let is_full_waiting = !self.full_in_flight && (self.needed.is_some() || now >= self.expires_at());
         if self.was_partial && is_full_waiting {
             return;

@@ -1,4 +1,4 @@
-//! [`StaleMetadataGuard`]: keeps the response of a broker that lags behind from undoing what the client knows (metadata_64).
+//! [`StaleMetadataGuard`]: keeps the response of a broker that lags behind from undoing what the client knows (behaviour metadata_64).
 //!
 //! A response can contradict the view, for example with an older leader epoch or without a known topic. Either that broker's metadata is
 //! stale, or the cluster has really changed. So the client applies such a change only when further responses confirm it, if possible from
@@ -46,7 +46,7 @@ impl StaleMetadataGuard {
         }
     }
 
-    /// Whether another broker than `node` has answered since this version.
+    /// Whether a different broker than `node` has answered since this version.
     pub(super) fn has_heard_another(&self, node: NodeId, version: u64) -> bool {
         self.heard_at.iter().any(|(other, at)| *other != node && *at > version)
     }
@@ -110,14 +110,14 @@ const RESPONSES_MAX: u32 = 5;
 /// The number of responses needed to accept a new id if a broker has also rejected a request for an unknown topic.
 const RESPONSES_AFTER_UNKNOWN_TOPIC: u32 = 2;
 
-/// The ids that topics had before, to recognize a response from before a topic was created again (metadata_05).
+/// The ids that topics had before, to recognize a response from before a topic was recreated (behaviour metadata_05).
 ///
 /// Each change of an id resets the positions of a consumer, which skips or repeats records.
 #[derive(Debug, Default)]
 pub(super) struct FormerTopicIds {
     /// The newest id is the first one.
     ids: BTreeMap<Arc<str>, Vec<Uuid>>,
-    /// The consecutive responses with another id than the known one.
+    /// The consecutive responses with a different id than the known one.
     responses: BTreeMap<Arc<str>, Confirmation>,
     /// Whether a broker has refused a request for an unknown topic or id, since the last response without unconfirmed changes.
     has_unknown_topic_error: bool,

@@ -32,7 +32,7 @@ const UNRESPONSIVE_LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 ///
 /// Avoiding a failed node must stay a preference. Suppose that two of three bootstrap hosts are gone, and the third drops one request while
 /// it restarts. The attempts to connect to the other two never succeed and never stop, so without this limit the only broker that works would
-/// not be asked again (metadata_73).
+/// not be asked again (behaviour metadata_73).
 const OTHER_NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A metadata request in flight.

@@ -240,7 +240,7 @@ impl MetadataWait {
     }
 }
 
-/// Ends a caller's wait when no broker accepts the client (security_30).
+/// Ends a caller's wait when no broker accepts the client (behaviour security_30).
 ///
 /// Reports each authentication failure that happens after its creation. So a new call waits for a new attempt.
 #[derive(Debug)]

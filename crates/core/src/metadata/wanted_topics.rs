@@ -28,7 +28,7 @@ pub(super) struct WantedTopics {
     topics: BTreeMap<Arc<str>, Arc<AtomicU64>>,
     /// The topics that need a response, a subset of `topics`. Usually empty, and checked at every poll.
     pending: BTreeMap<Arc<str>, PendingTopicRefresh>,
-    /// The topics that a record or a call has waited for since their last response. Only these may be created (metadata_65).
+    /// The topics that a record or a call has waited for since their last response. Only these may be created (behaviour metadata_65).
     awaited: BTreeSet<Arc<str>>,
     /// The awaited topics that turned out to be missing when we requested them without allowing auto-creation.
     creations: BTreeSet<Arc<str>>,
@@ -160,7 +160,7 @@ impl WantedTopics {
         }
     }
 
-    /// Removes the topics that were not used for `max_idle`. Keeps topics that have never had a response (metadata_10).
+    /// Removes the topics that were not used for `max_idle`. Keeps topics that have never had a response (behaviour metadata_10).
     pub(super) fn expire(&mut self, max_idle: Duration, now: Instant) {
         let Self { topics, pending, awaited, creations } = self;
         topics.retain(|name, last_used| {

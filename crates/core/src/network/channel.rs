@@ -43,7 +43,7 @@ impl Channel {
     }
 
     /// Marks the connection for its replacement, unless the broker has confirmed its id. With acks=0 it is kept, because replacing it could
-    /// reorder records (unhealthy_62).
+    /// reorder records (behaviour unhealthy_62).
     pub(super) fn mark_as_misrouted(&mut self, is_id_checked: bool) {
         let is_confirmed =
             is_id_checked && self.handshake.versions().asked_in() >= FIRST_VERSION_WITH_NODE_ID;
@@ -170,7 +170,7 @@ impl InFlightRequests {
     }
 
     /// Whether all requests may be sent again on another connection. Never with acks=0: later records would overtake those that are
-    /// still on their way (unhealthy_62).
+    /// still on their way (behaviour unhealthy_62).
     pub(super) fn are_repeatable(&self) -> bool {
         !self.has_unconfirmed_writes && self.queue.iter().all(|request| request.may_repeat)
     }

@@ -148,7 +148,7 @@ pub(crate) struct OtherCluster<'a> {
     pub(crate) is_at_all_addresses: bool,
 }
 
-/// The addresses from the last DNS lookup, each with the other cluster that it has reported (metadata_61).
+/// The addresses from the last DNS lookup, each with the other cluster that it has reported (behaviour metadata_61).
 #[derive(Debug, Default)]
 pub(super) struct OtherClusters(Vec<(SocketAddr, Option<Arc<str>>)>);
 

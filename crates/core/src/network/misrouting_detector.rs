@@ -1,4 +1,4 @@
-//! [`MisroutingDetector`]: notices a connection that may lead to another broker than the metadata says.
+//! [`MisroutingDetector`]: notices a connection that may lead to a different broker than the metadata says.
 //!
 //! Brokers can exchange their addresses, for example pods that restart together. Before KIP-1242, a client cannot ask a broker for its id.
 //! Kafka's clients keep such a connection, and its partitions stall until it ends.

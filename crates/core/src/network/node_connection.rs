@@ -321,7 +321,7 @@ impl NodeConnection {
         self.responsiveness.note_response(request, floor, now);
     }
 
-    /// Handles a throttle time. The broker does not read the requests in flight before its end (unhealthy_61).
+    /// Handles a throttle time. The broker does not read the requests in flight before its end (behaviour unhealthy_61).
     pub(super) fn throttle(&mut self, time: Duration, now: Instant) {
         self.responsiveness.throttle_until(now + time);
         self.sizes.on_throttle(time);

@@ -97,7 +97,7 @@ pub struct RequestToken {
 pub struct ClientRequest {
     /// The request.
     pub request: Box<dyn OutboundRequest>,
-    /// The allowed versions, also if broker and client both support others.
+    /// The allowed versions, even if broker and client both support others.
     pub versions: VersionRange,
     /// request.timeout.ms for this request. The client closes the connection when it has passed.
     pub timeout: Duration,

@@ -56,7 +56,7 @@ impl Responsiveness {
         self.answered_at = now;
     }
 
-    /// Starts the timeouts of the requests in flight again, because they only wait for their turn on the link (unhealthy_60).
+    /// Starts the timeouts of the requests in flight again, because they only wait for their turn on the link (behaviour unhealthy_60).
     pub(super) fn note_progress(&mut self, at: Instant) {
         self.moved_at = self.moved_at.max(at);
     }

@@ -60,7 +60,7 @@ pub(crate) enum BatchEvent {
     Attempt(AttemptOutcome, BatchContext),
     /// It is about to get new sequence numbers, although the leader has acknowledged a later batch of the old sequence.
     Overtaken,
-    /// Its topic was deleted and created again.
+    /// Its topic was deleted and recreated.
     TopicReplaced,
     /// The metadata has returned to a former topic, where the batch had this state. The replacement was only outdated metadata.
     TopicRestored(BatchState),
@@ -134,7 +134,7 @@ pub(crate) enum Action {
     Split,
     /// It fails the records that the response names, and sends the others in a new epoch.
     RemoveInvalidRecords,
-    /// It fails the records. The following batches show whether that has left a gap in the sequence (idempotence_33).
+    /// It fails the records. The following batches show whether that has left a gap in the sequence (behaviour idempotence_33).
     Fail,
     /// It fails the records, and accepts no more.
     FailProducer,
@@ -169,10 +169,10 @@ pub(crate) fn decide(state: BatchState, event: BatchEvent, policy: Policy) -> (B
         }
         // A leader accepts a batch behind a missing one only if it has forgotten the producer, or if a delayed request has filled the gap.
         // Either way, its denial of the earlier batch proves nothing, and an unanswered attempt may have written that. A batch that was
-        // always refused cannot be in the log, so it is written late, as in Java (idempotence_60).
+        // always refused cannot be in the log, so it is written late, as in Java (behaviour idempotence_60).
         BatchEvent::Overtaken if state == BatchState::NotWritten => (state, Action::RetryInTurn),
         BatchEvent::Overtaken => (state, Action::Fail),
-        // The new topic has a new log, without any of our batches (field_10).
+        // The new topic has a new log, without any of our batches (behaviour field_10).
         BatchEvent::TopicReplaced => (state.without_doubt(), Action::RetryInTurn),
         // The batch gets its former sequence numbers back, so it is in doubt again.
         BatchEvent::TopicRestored(former) if former.is_in_doubt() => (former, Action::RetryInTurn),
@@ -194,7 +194,8 @@ fn after_attempt(
         AttemptOutcome::Error(error) => after_error(state.with_doubt(), error, circumstances, policy),
         // The leader may or may not have written the batch, and recognises a duplicate only by the exact range of its sequence numbers.
         // Suppose that it did write 60..=69. If we now sent 60..=64, it would answer OUT_OF_ORDER_SEQUENCE_NUMBER, and we would report a
-        // failure for records that are in the log. So a missing response never splits a batch, however large it is (accumulator_62).
+        // failure for records that are in the log. So a missing response never splits a batch, however large it is (behaviour
+        // accumulator_62).
         //
         // If the request had too many batches for a gateway, the next requests carry fewer of them. Java's producer would not have sent
         // so large a request, so such a failure is retried even if `retries` is used up.
@@ -216,13 +217,14 @@ fn after_error(
     let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
     let (guarantee, has_retries) = (policy.guarantee, attempts <= policy.retries);
     // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A transaction fails with its first invalid
-    // record anyway. And without an ordering guarantee, later batches would overtake the valid records (accumulator_67, accumulator_69).
+    // record anyway. And without an ordering guarantee, later batches would overtake the valid records (behaviours accumulator_67,
+    // accumulator_69).
     let may_remove_records = !state.is_in_doubt()
         && has_retries
         && matches!(guarantee, Guarantee::Ordered | Guarantee::Idempotent);
     match error.code {
-        // Some brokers answer a duplicate with this error instead of its offset (idempotence_31). If no attempt can have written the batch,
-        // the broker has only found a lower sequence number than it expects, and the next arm applies.
+        // Some brokers answer a duplicate with this error instead of its offset (behaviour idempotence_31). If no attempt can have written
+        // the batch, the broker has only found a lower sequence number than it expects, and the next arm applies.
         ErrorCode::DUPLICATE_SEQUENCE_NUMBER if state.is_in_doubt() => {
             (BatchState::Acknowledged, Action::Complete)
         }
@@ -278,8 +280,9 @@ fn after_sequence_error(
     circumstances: BatchContext,
     guarantee: Guarantee,
 ) -> (BatchState, Action) {
-    // This is the usual cause: with 0..=9 and 10..=19 in flight, any failure of the first batch makes the leader refuse the second one.
-    // The gap will close, so the sequence goes on (idempotence_32). A doubt stays, because delayed copies of both may still be written.
+    // This is the usual cause: with 0..=9 and 10..=19 in flight, any failure of the first batch makes the leader refuse the second one. The
+    // gap will close, so the sequence goes on (behaviour idempotence_32). A doubt stays, because delayed copies of both may still be
+    // written.
     if circumstances.follows_pending_batch {
         return (state, Action::RetryInTurn);
     }
@@ -292,18 +295,18 @@ fn after_sequence_error(
         return (state, Action::Retry);
     }
     // A former leader that does not know of its successor also lacks the batch, while the successor may have written it. If we believed
-    // the former leader, the successor would write the batch again in the new epoch (unhealthy_36).
+    // the former leader, the successor would write the batch again in the new epoch (behaviour unhealthy_36).
     if state.is_in_doubt() && !error.is_leader_confirmed {
         return (state, Action::ConfirmLeader);
     }
-    // A leader that has written 60..=69 answers the piece 60..=64 exactly as it would if earlier records were missing. So this is no
-    // denial, and in a new epoch the piece could be written a second time (accumulator_62).
+    // A leader that has written 60..=69 answers the piece 60..=64 exactly as it would if earlier records were missing. So this is not a
+    // denial, and in a new epoch the piece could be written a second time (behaviour accumulator_62).
     if state == BatchState::PieceInDoubt {
         return (state, Action::Fail);
     }
-    // The leader has looked for this very batch, and does not have it (idempotence_62). One risk remains, as in every Kafka client. If
-    // the gap comes from a batch that has expired, delayed requests with that batch and this one can still arrive before the new epoch
-    // does. This batch is then written twice.
+    // The leader has looked for this very batch, and does not have it (behaviour idempotence_62). One risk remains, as in every Kafka
+    // client. If the gap comes from a batch that has expired, delayed requests with that batch and this one can still arrive before the new
+    // epoch does. This batch is then written twice.
     (state.without_doubt(), Action::StartNewEpoch)
 }
 

@@ -2,7 +2,7 @@
 //! `BufferPool`).
 //!
 //! Each batch reserves its memory. It returns the memory when the last user of its bytes, which may be the socket, has released them
-//! (accumulator_28 and accumulator_29). The number of waiters is limited by the callers: each call of `send` adds at most one.
+//! (behaviours accumulator_28 and accumulator_29). The number of waiters is limited by the callers: each call of `send` adds at most one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -22,7 +22,7 @@ const AHEAD_PART: usize = 8;
 /// The memory of a producer's batches.
 ///
 /// Each partition queue has an account. An account is *suspected* if its partition's leader is unresponsive or unknown. These accounts may
-/// together use only a share of the memory, so that the other partitions always have some (unhealthy_37).
+/// together use only a share of the memory, so that the other partitions always have some (behaviour unhealthy_37).
 pub struct BufferPool {
     total: usize,
     /// The maximum for all unavailable accounts together, in bytes.
@@ -116,7 +116,7 @@ impl BufferPool {
         state.waiters.len() + state.parked.len()
     }
 
-    /// Whether a caller waits for memory. The Sender then sends all batches immediately (accumulator_22).
+    /// Whether a caller waits for memory. The Sender then sends all batches immediately (behaviour accumulator_22).
     pub fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
@@ -489,7 +489,7 @@ impl Drop for Reservation {
 }
 
 /// A buffer with its reservation. As the owner of a `Bytes`, it returns both to the pool when the last clone is dropped, which is after the
-/// socket has written the bytes (field_21).
+/// socket has written the bytes (behaviour field_21).
 #[derive(Debug)]
 pub struct PooledBuffer {
     buffer: Vec<u8>,

@@ -551,7 +551,7 @@ impl CompletedBatch<'_> {
         self.completion.attempts.load(Ordering::Relaxed)
     }
 
-    /// Whether a broker may have written the batch, also if it has failed.
+    /// Whether a broker may have written the batch, even if it has failed.
     pub fn maybe_written(&self) -> bool {
         self.completion.maybe_written()
     }

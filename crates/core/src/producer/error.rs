@@ -27,7 +27,7 @@ pub enum AppendError {
         /// The setting with the limit.
         setting: &'static str,
     },
-    /// The partition does not exist. An error of the caller, unless the topic was deleted and created again with fewer partitions.
+    /// The partition does not exist. An error of the caller, unless the topic was deleted and recreated with fewer partitions.
     #[error("partition {partition} of topic {topic} does not exist: valid partitions are [0, {count})")]
     UnknownPartition {
         /// The topic.
@@ -157,7 +157,7 @@ pub enum ProduceError {
         /// The last error.
         cause: Option<Arc<str>>,
     },
-    /// The topic was deleted and created again without this partition. The former topic may have had the record.
+    /// The topic was deleted and recreated without this partition. The former topic may have had the record.
     #[error(
         "{topic}-{partition}: the partition no longer exists: the topic was deleted and recreated with the partitions [0, {count})"
     )]

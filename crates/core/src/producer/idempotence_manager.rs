@@ -15,7 +15,7 @@ use crate::network::{ConnectionState, NodeId, NodeStateChange, RequestFailure, R
 use crate::time::Instant;
 
 /// If a broker does not respond within this time, the client asks another one too, so that a silent broker does not delay the first record
-/// (unhealthy_35). Unused producer ids do no harm.
+/// (behaviour unhealthy_35). Unused producer ids do no harm.
 const ASK_ANOTHER_AFTER: Duration = Duration::from_millis(500);
 
 /// Requests a producer id from any broker when [`ProducerState`] has none.
@@ -34,7 +34,7 @@ pub(crate) struct IdempotenceManager {
 impl IdempotenceManager {
     /// Keeps an early producer id only if the first metadata comes on the same connection. Otherwise the id could come from a different
     /// cluster. Our cluster may have given the same id to another producer, and its leaders would acknowledge our batches as duplicates
-    /// without writing them (metadata_70).
+    /// without writing them (behaviour metadata_70).
     fn confirm_source(&mut self, turn: &mut Turn<'_, ProducerState>) {
         let Some(source) = self.unconfirmed_source else { return };
         let is_same_cluster = match turn.client.metadata.first_source() {
@@ -75,7 +75,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
     }
 
     /// Requests a new producer id after a switch of clusters, because the new cluster may give our old id to another producer
-    /// (metadata_62).
+    /// (behaviour metadata_62).
     fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut Turn<'_, ProducerState>) {
         self.confirm_source(turn);
         let Some(id) = turn.client.metadata.cluster().expected_id() else { return };
@@ -109,7 +109,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             code if code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR => {
                 turn.client.retry(completion, code, turn.now);
             }
-            // The permission may be granted later, so only the queued records fail (idempotence_35).
+            // The permission may be granted later, so only the queued records fail (behaviour idempotence_35).
             code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 (turn.state.is_identity_refused, turn.poll_again) = (true, true);
                 turn.client.retry(completion, code, turn.now);

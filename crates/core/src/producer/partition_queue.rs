@@ -84,7 +84,8 @@ impl QueueState {
     ///
     /// A batch is also closed when it cannot get a larger buffer. Suppose that buffer.memory is full, and that the next batch would accept
     /// any free memory. A batch of 1 KiB is closed, and its acknowledgement frees just enough for another one. Soon all memory would be in
-    /// tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again (accumulator_74).
+    /// tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again (behaviour
+    /// accumulator_74).
     ///
     /// If the last batch has more than half the maximum size, any buffer will do. Reserving more would only fill the memory earlier.
     pub(crate) fn wanted_buffer(&self) -> usize {
@@ -226,7 +227,7 @@ impl PartitionQueue {
         Some(Appended { index, bytes: after - before, became_ready })
     }
 
-    /// Whether no further record fits into the batch. It then has no reason to wait for linger.ms (accumulator_70).
+    /// Whether no further record fits into the batch. It then has no reason to wait for linger.ms (behaviour accumulator_70).
     #[inline]
     fn is_at_limit(&self, batch: &OpenBatch, max_batch: usize) -> bool {
         batch.builder.record_count() >= self.max_records || batch.builder.len() >= max_batch
@@ -275,7 +276,7 @@ impl PartitionQueue {
     /// Cuts the oldest batch to `limit`, and takes it if it then fits into `room`.
     ///
     /// If the partition `is_failing`, this batch will probably expire too. It then gets only records of about the same age, because the older
-    /// ones would have to wait for the timeout of the youngest (accumulator_65).
+    /// ones would have to wait for the timeout of the youngest (behaviour accumulator_65).
     pub(super) fn take_within(
         &self,
         room: Room,
@@ -380,7 +381,7 @@ impl PartitionQueue {
         was_higher
     }
 
-    /// Marks the age of the records in the open batch, so that they can expire with this `precision` (accumulator_65).
+    /// Marks the age of the records in the open batch, so that they can expire with this `precision` (behaviour accumulator_65).
     ///
     /// A batch that is older than that no longer grows beyond batch.size, because each cut of expired records copies the whole batch.
     pub(crate) fn mark_age(&self, precision: Duration, now: Instant) {

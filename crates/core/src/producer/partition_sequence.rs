@@ -45,21 +45,21 @@ pub(crate) struct PartitionSequence {
     /// At the start of a sequence, after a pause and at a new leader it protects the order: a broker without state for this producer
     /// accepts any sequence number. If the first batch failed and the second one was written, the first could only be written after it.
     pub(crate) is_probing: bool,
-    /// The former topic that the current sequence belongs to, if the topic was created again.
+    /// The former topic that the current sequence belongs to, if the topic was recreated.
     former_topic_id: Option<Uuid>,
     /// Whether a batch of this sequence was sent in a request without topic ids (Produce 12 or older).
     pub(crate) was_sent_by_name: bool,
     /// The sequences of former topics. Outdated metadata may return to one of them.
     former_topics: Vec<(Uuid, ProducerIdentity, i32)>,
     /// The position (`ProducerBatch::order`) of a batch that has failed, and may have left a gap in the sequence numbers. The responses to
-    /// the following batches show whether there is a gap. Until then, the producer sends no new batch (idempotence_33).
+    /// the following batches show whether there is a gap. Until then, the producer sends no new batch (behaviour idempotence_33).
     unresolved: Option<u64>,
     leader_check: Option<LeaderCheck>,
     last_acknowledgement: Option<Acknowledgement>,
 }
 
 /// The latest acknowledgement in this sequence. It does not prove that earlier batches were written, because a broker without state for the
-/// producer accepts any sequence number (idempotence_60).
+/// producer accepts any sequence number (behaviour idempotence_60).
 #[derive(Clone, Copy, Debug)]
 struct Acknowledgement {
     node: NodeId,
@@ -93,7 +93,7 @@ impl PartitionSequence {
         self.identity.is_some_and(|identity| identity != current)
     }
 
-    /// Whether the sequence belongs to a topic that was deleted and created again.
+    /// Whether the sequence belongs to a topic that was deleted and recreated.
     pub(crate) fn belongs_to_former_topic(&self) -> bool {
         self.former_topic_id.is_some()
     }
@@ -125,12 +125,13 @@ impl PartitionSequence {
         highest
     }
 
-    /// Whether `node` has just shown that it has the producer's state, so that it refuses a batch after a missing one (idempotence_61).
+    /// Whether `node` has just shown that it has the producer's state, so that it refuses a batch after a missing one (behaviour
+    /// idempotence_61).
     pub(crate) fn is_known_to(&self, node: NodeId, now: Instant) -> bool {
         self.last_acknowledgement.is_some_and(|last| last.node == node && now < last.at + STATE_TRUSTED_FOR)
     }
 
-    /// Handles a batch that has failed for good, and that may be missing from the log.
+    /// Handles a batch that has failed permanently, and that may be missing from the log.
     pub(crate) fn mark_unresolved(&mut self, batch: &ProducerBatch) {
         // Suppose that the batch 10..=19 expires without a response. The leader now expects either 10 or 20, and we cannot tell which.
         // Reusing 10..=19 for new records would lose them if the leader has the expired batch, because it would acknowledge them as a
@@ -149,7 +150,7 @@ impl PartitionSequence {
         batch.complete(failure);
     }
 
-    /// Marks the current sequence as unusable, because it has a gap or the partition was created again.
+    /// Marks the current sequence as unusable, because it has a gap or the partition was recreated.
     pub(crate) fn invalidate(&mut self) {
         if self.identity.is_some() {
             self.unresolved = Some(NEVER_ACKNOWLEDGED);
@@ -186,7 +187,8 @@ impl PartitionSequence {
             && metadata.has_response_from_another(node, check.version)
     }
 
-    /// Handles a partition whose topic was created again: the topic id changes from `former` to `id`, and the log is a new one (field_10).
+    /// Handles a partition whose topic was recreated: the topic id changes from `former` to `id`, and the log is a new one (behaviour
+    /// field_10).
     ///
     /// The sequence ends with its topic only if all of its batches were addressed to that topic's id. A request with the name reaches
     /// whichever topic has the name, so the new log may have a batch before the producer has heard of the new id. With new sequence numbers,
@@ -261,7 +263,7 @@ impl PartitionSequence {
     /// `topic_id` is the partition's current topic, and `waiting` are its batches to be sent again.
     ///
     /// The waiting batches get new sequence numbers when they are sent. This is safe, because the leader has confirmed that it has none of
-    /// those that might have been written (idempotence_62). A topic that was created again has none of them either.
+    /// those that might have been written (behaviour idempotence_62). A topic that was recreated has none of them either.
     pub(crate) fn resolve(
         &mut self,
         topic_id: Uuid,

@@ -15,7 +15,7 @@ use crate::invariant::bug;
 use crate::network::{NodeId, RequestToken};
 use crate::time::Instant;
 
-/// The maximum number of batches in flight per partition with idempotence, because brokers remember the last five (idempotence_34).
+/// The maximum number of batches in flight per partition with idempotence, because brokers remember the last five (behaviour idempotence_34).
 pub(crate) const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
 /// The partitions with records so far, by queue id. An idle partition stays until its topic is freed, because of its sequence.
@@ -222,8 +222,8 @@ impl PartitionState {
 
     /// Whether the known leader epoch is older than one in which this batch was already sent.
     ///
-    /// The known leader may then be a former one, so its denial of the batch proves nothing. The batch is still sent to it, unchanged, because
-    /// epochs can really go back: after a restore from a backup, or if a topic without an id is created again.
+    /// The known leader may then be a former one, so its denial of the batch proves nothing. The batch is still sent to it, unchanged,
+    /// because epochs can really go back: after a restore from a backup, or if a topic without an id is recreated.
     pub(crate) fn has_stale_leader_epoch(&self, batch: &ProducerBatch) -> bool {
         batch.attempted_topic == self.topic_id
             && self.leader_epoch.is_some()
@@ -242,14 +242,14 @@ impl PartitionState {
         self.has_in_flight_before(order) || self.waiting.front().is_some_and(|first| first.order < order)
     }
 
-    /// Puts a batch that was sent, or a part of one, back into the waiting batches in order (accumulator_25).
+    /// Puts a batch that was sent, or a part of one, back into the waiting batches in order (behaviour accumulator_25).
     pub(crate) fn requeue(&mut self, batch: ProducerBatch) {
         self.sequence.is_probing |= batch.sequence.is_some();
         let place = self.waiting.partition_point(|other| other.order < batch.order);
         self.waiting.insert(place, batch);
     }
 
-    /// Sets the topic's id. A different id means that the topic was created again with a new log.
+    /// Sets the topic's id. A different id means that the topic was recreated with a new log.
     pub(crate) fn set_topic_id(&mut self, id: Uuid, policy: Policy) {
         if !id.is_zero() && id != self.topic_id {
             let left = std::mem::replace(&mut self.topic_id, id);

@@ -65,7 +65,7 @@ impl PartitionState {
         // Several batches in flight stay in order only because the leader rejects a batch that follows a missing one. A leader without
         // state for this producer does not do that. If it rejected 0..=9 with NOT_ENOUGH_REPLICAS and then accepted 10..=19, the first
         // batch could only be written after the second. So unless this broker has acknowledged a batch a moment ago, the next batch waits
-        // for the result of this one (idempotence_61).
+        // for the result of this one (behaviour idempotence_61).
         self.sequence.is_probing |= self.in_flight.is_empty() && !self.sequence.is_known_to(node, now);
         self.in_flight.push_back(InFlightBatch { token, node, topic_id: self.topic_id, batch });
     }
@@ -78,7 +78,7 @@ impl PartitionState {
         result: &AttemptResult,
         context: &mut AttemptContext<'_>,
     ) -> Action {
-        // A broker may still read an earlier copy of the batch (transactions_22).
+        // A broker may still read an earlier copy of the batch (behaviour transactions_22).
         context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
         let event = BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
         let action = batch.apply(event, context.policy);
@@ -143,7 +143,7 @@ impl PartitionState {
         // Batches go one at a time while any batch older than an acknowledged one is still pending. The leader remembers its last five
         // batches, including those that are no longer in flight. Suppose that it has written batches 1 and 2, but has acknowledged only 2.
         // If the retry of 1 were in flight with 3 to 6 and failed again, the leader could no longer recognise it as a duplicate
-        // (idempotence_34).
+        // (behaviour idempotence_34).
         let highest = self.sequence.note_acknowledgement(batch.order, node, now);
         self.sequence.is_probing &= self.has_batch_before(highest);
         batch.complete(outcome);
@@ -246,7 +246,8 @@ pub(crate) fn split_target(size: usize, batch_size: usize) -> usize {
     if size > batch_size { batch_size } else { size / 2 }.max(1)
 }
 
-/// The backoff before the next attempt. No age is checked here, because the Sender fails waiting batches when they expire (accumulator_27).
+/// The backoff before the next attempt. No age is checked here, because the Sender fails waiting batches when they expire (behaviour
+/// accumulator_27).
 fn retry_pause(batch: &ProducerBatch, code: Option<ErrorCode>, context: &AttemptContext<'_>) -> Duration {
     let (policy, retries) = (context.policy, batch.attempts.saturating_sub(1));
     // The clone gives all batches of a request the same jitter, so that they are sent again in one request.
@@ -257,7 +258,7 @@ fn retry_pause(batch: &ProducerBatch, code: Option<ErrorCode>, context: &Attempt
         {
             CONCURRENT_BACKOFF
         }
-        // Kafka announces a new partition some milliseconds before its leader has the log (accumulator_25).
+        // Kafka announces a new partition a few milliseconds before its leader has the log (behaviour accumulator_25).
         Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             if (batch.order, batch.attempted_epoch) == (0, Some(0))
                 && policy.retries.saturating_sub(batch.attempts) >= NEW_PARTITION_MIN_RETRIES =>

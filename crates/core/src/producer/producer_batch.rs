@@ -34,7 +34,7 @@ pub(crate) struct Sequence {
     pub(crate) base: i32,
 }
 
-/// The state of a batch for a former topic. A topic that was deleted and created again has a new log and new
+/// The state of a batch for a former topic. A topic that was deleted and recreated has a new log and new
 /// sequence numbers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FormerTopicSequence {
@@ -72,7 +72,7 @@ pub(crate) struct ProducerBatch {
 }
 
 /// The attempts that were made while Java's producer would still have been waiting for an earlier response. They do not count against
-/// `retries`, so that our faster failover never fails a record that Java would have delivered (unhealthy_67).
+/// `retries`, so that our faster failover never fails a record that Java would have delivered (behaviour unhealthy_67).
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EarlyAttempts {
     /// When that wait would have ended.
@@ -98,7 +98,7 @@ impl EarlyAttempts {
     }
 }
 
-/// Invariant: the bytes of a sealed batch do not change, unless its sequence changes (field_19).
+/// Invariant: the bytes of a sealed batch do not change, unless its sequence changes (behaviour field_19).
 #[derive(Debug)]
 enum Body {
     Unsealed {
@@ -204,7 +204,7 @@ impl ProducerBatch {
         Ok(sealed)
     }
 
-    /// Splits the batch into smaller ones, each with its part of the sequence numbers (accumulator_26).
+    /// Splits the batch into smaller ones, each with its part of the sequence numbers (behaviour accumulator_26).
     ///
     /// # Errors
     /// The batch is not sealed, or cannot be decoded.
@@ -245,7 +245,8 @@ impl ProducerBatch {
         Ok(batches)
     }
 
-    /// Fails the records in `invalid`, which is sorted by index. Returns a batch of the others, without sequence numbers (accumulator_67).
+    /// Fails the records in `invalid`, which is sorted by index. Returns a batch of the others, without sequence numbers (behaviour
+    /// accumulator_67).
     ///
     /// # Errors
     /// The batch is not sealed, or cannot be decoded. It is unchanged then.

@@ -38,7 +38,7 @@ impl ProducerState {
         !self.settings.transactional_id.is_empty()
     }
 
-    /// When the open transaction times out (transactions_25).
+    /// When the open transaction times out (behaviour transactions_25).
     pub(crate) fn transaction_deadline(&self) -> Instant {
         let started_at = self
             .transaction
@@ -47,7 +47,7 @@ impl ProducerState {
         started_at.map_or(Instant::FAR_FUTURE, |at| at + self.settings.timeout)
     }
 
-    /// Whether the open transaction is older than transaction.timeout.ms, also if its end has begun.
+    /// Whether the open transaction is older than transaction.timeout.ms, even if its end has begun.
     pub(crate) fn is_transaction_overdue(&self, now: Instant) -> bool {
         !self.settings.has_two_phases
             && self.transaction.started_at.is_some_and(|at| now >= at + self.settings.timeout)
@@ -100,7 +100,7 @@ pub(crate) struct TransactionSettings {
     pub(crate) transactional_id: Arc<str>,
     pub(crate) timeout: Duration,
     pub(crate) has_two_phases: bool,
-    /// Whether INVALID_PRODUCER_ID_MAPPING only fails the transaction (transaction_errors_08).
+    /// Whether INVALID_PRODUCER_ID_MAPPING only fails the transaction (behaviour transaction_errors_08).
     pub(crate) survives_id_expiry: bool,
     /// Whether the producer uses transaction version 2. It changes only together with the epoch.
     pub(crate) is_v2: bool,

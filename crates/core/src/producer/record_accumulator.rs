@@ -418,7 +418,7 @@ impl RecordAccumulator {
         to_list || self.linger.is_zero() || self.is_awaited()
     }
 
-    /// Whether a caller waits for a flush or for memory, so that a new batch must not linger (accumulator_22).
+    /// Whether a caller waits for a flush or for memory, so that a new batch must not linger (behaviour accumulator_22).
     ///
     /// That caller has woken the Sender, but perhaps before the batch was in its queue. With a fence on both sides, either the Sender
     /// has seen the batch, or this thread sees the caller.
@@ -445,7 +445,7 @@ impl RecordAccumulator {
         self.refusal.lock().clone().unwrap_or(AppendError::Closed)
     }
 
-    /// Returns the queues that the topic's snapshot remembers. This needs no map look-up and no reference
+    /// Returns the queues that the topic's snapshot remembers. This needs no map lookup and no reference
     /// count.
     #[inline]
     fn known_queues<'a>(&self, topic: &'a TopicInfo) -> Option<&'a TopicQueues> {

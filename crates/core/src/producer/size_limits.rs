@@ -2,7 +2,7 @@
 //!
 //! Kafka's producer sends batches of batch.size. Larger ones are faster, but the link, the broker or the topic may not take them. So only an
 //! idempotent producer lets them grow: without sequence numbers, later batches would overtake the pieces of a refused one, and with acks=0
-//! the refusal would go unnoticed (accumulator_60, accumulator_64).
+//! the refusal would go unnoticed (behaviours accumulator_60, accumulator_64).
 
 use milena_protocol::records::Compression;
 

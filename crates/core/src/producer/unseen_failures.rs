@@ -51,7 +51,7 @@ pub(crate) struct UnseenFailures {
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
     /// Whether there are failures since the driver last checked.
     has_new_failures: AtomicBool,
-    /// All failed records whose error was not read, also those with a `Delivery`. This number is exact.
+    /// All failed records whose error was not read, including those with a `Delivery`. This number is exact.
     unread: Mutex<Option<Undelivered>>,
 }
 

@@ -1,4 +1,4 @@
-//! Tests of addresses that lead to another cluster than the metadata says (KIP-1242).
+//! Tests of addresses that lead to a different cluster than the metadata says (KIP-1242).
 
 use milena_core::admin::{RetryPolicy, Target};
 use milena_core::config::ClientConfig;
@@ -87,7 +87,7 @@ fn connections_41_check_can_be_disabled() {
     }
 }
 
-/// This happens when a test environment is deleted and created again.
+/// This happens when a test environment is deleted and recreated.
 #[test]
 fn connections_41_replaced_cluster_is_found_via_bootstrap() {
     for versions in [NEW, OLD] {

@@ -3,7 +3,7 @@
 //! They are a part of the unit tests, because only these are compiled with the types of `sync.rs`. A model draws its settings and calls,
 //! starts threads with `spawn`, and runs a real engine with `drive`. Start with `runner.rs`.
 //!
-//! Each model fails at a deadlock and at a lost wake-up, also if a timer would hide it. The threads take turns, so the models do not
+//! Each model fails at a deadlock and at a lost wake-up, even if a timer would hide it. The threads take turns, so the models do not
 //! find a wrong memory ordering.
 
 mod consumer;

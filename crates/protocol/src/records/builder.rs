@@ -128,7 +128,7 @@ impl BatchBuilder {
         index
     }
 
-    /// Appends a record from another batch. Copies the encoded headers, also if their keys are not UTF-8. The record gets a new offset.
+    /// Appends a record from another batch. Copies the encoded headers, even if their keys are not UTF-8. The record gets a new offset.
     ///
     /// # Panics
     /// See [`append`](Self::append).
@@ -219,7 +219,7 @@ impl BatchBuilder {
     /// Compresses the records into `out`. Clears `out` and reuses its memory.
     ///
     /// The result depends only on the records, the codec and the level. The builder does not change. The result is compressed even if it is
-    /// larger than the input, like in Kafka. `level` must be in [`Compression::levels`]. `None` is the default of the codec.
+    /// larger than the input, as in Kafka. `level` must be in [`Compression::levels`]. `None` is the default of the codec.
     ///
     /// # Errors
     /// [`RecordsError::Level`] if the codec does not have this level.

@@ -10,7 +10,7 @@
 //! - Reading: [`RecordBatches`] iterates over the batches of a fetch response or a file. [`RecordBatch::records`] decodes its records one
 //!   by one. Keys and values are slices of the received bytes. [`AnyRecordBatches`] supports all message formats.
 //!
-//! All lengths and counts are checked, and the caller limits the decompressed size. Formats 0 and 1 can only be read, like in Kafka 4
+//! All lengths and counts are checked, and the caller limits the decompressed size. Formats 0 and 1 can only be read, as in Kafka 4
 //! (KIP-724).
 //!
 //! Kafka: `DefaultRecordBatch`, `DefaultRecord`, `MemoryRecordsBuilder`, `ByteUtils`, `CompressionType`.

@@ -369,7 +369,7 @@ impl HeaderKey {
         std::str::from_utf8(&self.0)
     }
 
-    /// The key as text, with U+FFFD for invalid bytes, like in Java.
+    /// The key as text, with U+FFFD for invalid bytes, as in Java.
     pub fn to_string_lossy(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.0)
     }

@@ -149,7 +149,7 @@ impl<'a> Cursor<'a> {
         Ok(Span { start, end: self.position() })
     }
 
-    /// Reads a length and skips this number of bytes. A negative length means null, like in Kafka.
+    /// Reads a length and skips this number of bytes. A negative length means null, as in Kafka.
     #[inline(always)]
     pub(super) fn nullable(&mut self, what: &'static str) -> Result<Option<Span>, RecordsError> {
         let length = self.varint(what)?;

@@ -60,7 +60,7 @@ impl Decoder {
         Ok(self.bytes.slice(start..self.position))
     }
 
-    /// Reads a boolean. All values except zero are true, like in Kafka.
+    /// Reads a boolean. All values except zero are true, as in Kafka.
     ///
     /// # Errors
     /// [`DecodeError`] if no byte is left.

@@ -79,7 +79,7 @@ fn data_of_exactly_the_limit_is_decompressed() {
     }
 }
 
-/// A thread reuses the context of a codec, also after input that was invalid, incomplete or too large.
+/// A thread reuses the context of a codec, even after input that was invalid, incomplete or too large.
 #[test]
 fn codec_works_after_invalid_input() {
     let data = sample(Compression::None).into_bytes().repeat(10);

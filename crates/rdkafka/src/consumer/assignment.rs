@@ -99,7 +99,7 @@ impl Assignment {
                 .is_some_and(|topic| (0..topic.partitions.len() as i32).contains(&name.partition));
             return Err(if exists { RDKafkaErrorCode::State } else { RDKafkaErrorCode::UnknownPartition });
         }
-        // The group may have taken the partition already. The program learns that only in its next poll (rdkafka_67).
+        // The group may have taken the partition already. The program learns that only in its next poll (behaviour rdkafka_67).
         self.core.seek(name, offset.to_start());
         Ok(())
     }

@@ -43,7 +43,7 @@ impl ConsumerCore {
         if is_accepted { Ok(()) } else { Err(KafkaError::StoreOffset(RDKafkaErrorCode::State)) }
     }
 
-    /// Returns the stored offsets, also those that were committed before: the coordinator may have different offsets by now.
+    /// Returns the stored offsets, including those that were committed before: the coordinator may have different offsets by now.
     pub(super) fn stored_offsets(&self, assignment: &Assignment) -> KafkaResult<RecordOffsets> {
         let stored_of = |name: &TopicPartition| {
             Some((name.clone(), self.group().stored_offset(name, CommitTrigger::Call)?))

@@ -201,7 +201,7 @@ impl ConsumerCore {
         self.is_managed() || !self.assignment.lock().partitions.is_empty()
     }
 
-    /// With `revokes_all`, the member first gives up its partitions, also if the topics stay the same. Programs use that to return to
+    /// With `revokes_all`, the member first gives up its partitions, even if the topics stay the same. Programs use that to return to
     /// their committed offsets.
     pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str], revokes_all: bool) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;

@@ -129,7 +129,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
                 self.queue.release_held(custom);
             }
         });
-        // Callbacks and other threads may send more records meanwhile. Without this limit, a poll or a flush could run for ever.
+        // Callbacks and other threads may send more records meanwhile. Without this limit, a poll or a flush could run forever.
         let mut reports_left = self.queue.unreported();
         let (mut has_run, mut has_more) = (false, true);
         while has_more {

@@ -108,7 +108,7 @@ impl SentRecords {
                 .is_some_and(|(delivery, _)| includes_unsent || delivery.attempts() > 0)
             {
                 let report = partition.pop(Waker::noop(), &mut None).or_else(|| {
-                    // The Sender has the record and may still send it, also if it has not done so yet.
+                    // The Sender has the record and may still send it, even if it has not done so yet.
                     let (_, record) = partition.records.pop_front()?;
                     Some(partition.failure(RDKafkaErrorCode::PurgeInflight, record))
                 });

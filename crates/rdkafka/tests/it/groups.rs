@@ -245,7 +245,7 @@ async fn rdkafka_21_exit_waits_for_the_last_commit() {
     assert_eq!(cluster.committed(), Offset::Offset(1));
 }
 
-/// Returns a consumer whose stored offset belongs to a topic that was deleted and created again.
+/// Returns a consumer whose stored offset belongs to a topic that was deleted and recreated.
 fn with_replaced_topic() -> (TestCluster, BaseConsumer<Recorder>) {
     let cluster = TestCluster::new(1, 1);
     cluster.fill(1, 1, 1);

@@ -204,7 +204,7 @@ impl SchemaRegistry {
 
     /// Deletes a version, or all versions of a subject, and returns their numbers.
     ///
-    /// After a soft delete, records with these schemas can still be read. `permanent` removes them, also if they are soft-deleted already.
+    /// After a soft delete, records with these schemas can still be read. `permanent` removes them, even if they are soft-deleted already.
     ///
     /// # Errors
     /// [`ErrorKind::NotFound`], or [`ErrorKind::Refused`] if another schema refers to the version.

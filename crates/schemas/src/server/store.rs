@@ -111,7 +111,7 @@ impl Store {
         self.catch_up().await
     }
 
-    /// Applies the new records of the topic, also those of other writers. Waits for a leader, without holding the lock.
+    /// Applies the new records of the topic, including those of other writers. Waits for a leader, without holding the lock.
     async fn catch_up(&self) -> Result<(), ClusterError> {
         loop {
             // The position is read before the end offset, so that the end cannot appear to be behind it.

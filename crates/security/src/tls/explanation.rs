@@ -1,4 +1,4 @@
-//! The texts of TLS errors: what is wrong with which certificate, and the way out (security_60).
+//! The texts of TLS errors: what is wrong with which certificate, and the remedy (behaviour security_60).
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! RSA keys that are only for PSS signatures (RFC 4055), as `keytool -keyalg RSASSA-PSS` creates them (security_59).
+//! RSA keys that are only for PSS signatures (RFC 4055), as `keytool -keyalg RSASSA-PSS` creates them (behaviour security_59).
 //!
 //! The providers have the signatures, but only for keys of the type rsaEncryption. This file adds names, and no cryptography.
 

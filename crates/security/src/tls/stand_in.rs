@@ -1,4 +1,4 @@
-//! [`StandIn`]: lets webpki check a peer's certificate of X.509 version 1, or with `CA:TRUE` (security_58).
+//! [`StandIn`]: lets webpki check a peer's certificate of X.509 version 1, or with `CA:TRUE` (behaviour security_58).
 //!
 //! Java accepts both. webpki refuses them before it looks at their chain, and has no option for that.
 

@@ -15,7 +15,7 @@ use super::stand_in::StandIn;
 
 /// The trusted certificates. Java: `X509TrustManager`.
 ///
-/// Like Java, and unlike rustls alone, it accepts a certificate that is in the store itself (security_05), and lets only CAs sign.
+/// Like Java, and unlike rustls alone, it accepts a certificate that is in the store itself (behaviour security_05), and lets only CAs sign.
 #[derive(Debug)]
 pub struct TrustStore {
     /// The certificates of ssl.truststore.*. Empty with the system's roots.
@@ -173,7 +173,7 @@ fn can_be_root(certificate: &CertificateDer<'_>) -> bool {
     fields.can_sign_certificates()
 }
 
-/// webpki ignores keyUsage. So a peer whose own certificate has `CA:TRUE` could sign for any name, also without keyCertSign.
+/// webpki ignores keyUsage. So a peer whose own certificate has `CA:TRUE` could sign for any name, even without keyCertSign.
 ///
 /// Java: `KeyChecker.verifyCAKeyUsage`.
 fn verify_issuers(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> {

@@ -5,7 +5,7 @@
 use milena_server_security::{JsonWebKeySet, Jwt};
 use serde_json::{Value, json};
 
-/// Returns the number of cases, and the ids of those with another result than Wycheproof's.
+/// Returns the number of cases, and the ids of those with a different result than Wycheproof's.
 fn run(groups: &str) -> (usize, Vec<u64>) {
     let (mut count, mut different) = (0, Vec::new());
     for group in serde_json::from_str::<Vec<Value>>(groups).unwrap() {

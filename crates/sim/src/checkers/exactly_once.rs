@@ -322,7 +322,7 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// The offset from which the group must process each partition, whatever auto.offset.reset is (transactions_80).
+/// The offset from which the group must process each partition, whatever auto.offset.reset is (behaviour transactions_80).
 fn starts(history: &History) -> BTreeMap<(String, i32), i64> {
     let mut starts = history.transactions.first_returned.clone();
     let committed = history.transactions.attempts.iter().filter(|attempt| attempt.is_committed == Some(true));
@@ -347,7 +347,7 @@ fn is_owed(
         input.id.offset >= *start
             && !history.may_be_removed(input.topic_id, input.id.partition, *start, Duration::MAX)
     };
-    // Positions have only the topic's name. In a topic that was created again, auto.offset.reset has chosen another start.
+    // Positions have only the topic's name. In a topic that was recreated, auto.offset.reset has chosen another start.
     let is_first_topic = history.archive.topic_ids(input.topic).next() == Some(input.topic_id);
     let start = if is_first_topic {
         starts.get(&(input.topic.to_owned(), input.id.partition))

@@ -1,4 +1,4 @@
-//! Checks Milena's main promise: when a host dies, its clients move to the new leaders without waiting for `request.timeout.ms`.
+//! Checks Milena's main guarantee: when a host dies, its clients move to the new leaders without waiting for `request.timeout.ms`.
 //!
 //! This is the only check of speed that fails a seed. It runs only for seeds in which nothing else is wrong, because only then no other
 //! cause can explain a delay.

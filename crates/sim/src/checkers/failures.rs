@@ -86,7 +86,7 @@ impl FailedRecord<'_> {
         let attempts = &self.history.transactions.attempts;
         let has_gone_on =
             attempts.iter().any(|later| later.instance == queued.client as usize && later.began_at > self.at);
-        // A transaction cannot go on in a topic that was created again, because its earlier records are gone.
+        // A transaction cannot go on in a topic that was recreated, because its earlier records are gone.
         let has_lost_topic = self.failure.code == Some(ErrorCode::UNKNOWN_TOPIC_ID)
             && self.history.archive.topic_ids(topic).count() > 1;
         self.failure.is_fatal
@@ -149,7 +149,7 @@ impl FailedRecord<'_> {
         self.is_refused_piece().then_some(Excuse::SplitInDoubt)
     }
 
-    /// Whether the record has failed with a piece of a batch that may have been written whole (accumulator_62).
+    /// Whether the record has failed with a piece of a batch that may have been written whole (behaviour accumulator_62).
     fn is_refused_piece(&self) -> bool {
         let is_too_large = |attempt: &ProduceAttempt| {
             matches!(
@@ -241,7 +241,7 @@ fn is_self_inflicted(conditions: &Conditions<'_>, sent: &Sent, failure: &Failure
         }
         (ErrorKind::RecordTooLarge, Some(_)) => on_the_wire(content.size) > conditions.topic.batch_bytes,
         (_, Some(ErrorCode::INVALID_RECORD)) if !conditions.topic.needs_keys => false,
-        // A batch has only one code, also if its records are invalid for different reasons.
+        // A batch has only one code, even if its records are invalid for different reasons.
         (_, Some(ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP)) => {
             let lacks_key = conditions.topic.needs_keys && !content.has_key;
             lacks_key || conditions.topic.refuses_current_time || content.timestamp.is_some() || is_batch_mate

@@ -1,4 +1,4 @@
-//! Checks that a topic that was created again does not contain records of the deleted one, and that nothing of the deleted one is left.
+//! Checks that a topic that was recreated does not contain records of the deleted one, and that nothing of the deleted one is left.
 
 use super::producers::{Place, places};
 use crate::history::{Held, History};

@@ -14,7 +14,7 @@ use crate::history::{
 /// The key of a commit marker: version 0, type 1.
 const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
 
-/// How long a client may take to believe that a topic was created again (metadata_64).
+/// How long a client may take to believe that a topic was recreated (behaviour metadata_64).
 const STRAY_TIME: Duration = Duration::from_secs(6);
 
 /// The state of a record's transaction. A record without one is committed.

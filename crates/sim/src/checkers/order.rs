@@ -1,7 +1,7 @@
 //! Checks that no record is in a topic twice, and that the records of a producer are in the order of sending within each partition, as
 //! far as its settings promise that.
 //!
-//! A topic that was created again counts as another topic. A producer may send a record with an unknown result to both.
+//! A topic that was recreated counts as another topic. A producer may send a record with an unknown result to both.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Checks the promises of processors: commits, order and bounds, fairness, drains, attempts, dead letters and metrics.
+//! Checks the guarantees of processors: commits, order and bounds, fairness, drains, attempts, dead letters and metrics.
 //!
 //! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all records at the end.
 

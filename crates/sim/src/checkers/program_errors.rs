@@ -12,7 +12,7 @@ use crate::history::{
     TransactionHistory,
 };
 
-/// A producer repeats its first InitProducerId only after this time (transactions_20).
+/// A producer repeats its first InitProducerId only after this time (behaviour transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 
 /// The default of transaction.timeout.ms.

@@ -2,7 +2,7 @@
 //!
 //! A check that excuses most of what it sees passes every seed and proves nothing. The [`Tally`] shows whether that has happened.
 //!
-//! Excuses are needed because Kafka itself cannot keep every promise under every fault. For example, a leader that has forgotten a producer
+//! Excuses are needed because Kafka itself cannot keep every guarantee under every fault. For example, a leader that has forgotten a producer
 //! writes a retry a second time. But if that turned the check for duplicates off for the whole run, it would also hide a bug that
 //! duplicates another record a minute later. So a checker passes each item to `Verdict::judge` separately, with an excuse only if the event
 //! has affected that item. See "How the simulation judges a run" in docs/dev/design.md.
@@ -94,7 +94,7 @@ impl fmt::Display for Tally {
 /// What the checkers have found in a run.
 #[derive(Debug, Default)]
 pub struct Verdict {
-    /// The broken promises. The text before the first colon is the kind.
+    /// The broken guarantees. The text before the first colon is the kind.
     pub violations: Vec<String>,
     /// How much was judged and excused.
     pub tally: Tally,

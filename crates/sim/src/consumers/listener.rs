@@ -59,7 +59,7 @@ impl RebalanceListener for Listener {
     async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> Result<()> {
         let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
         if program.plan.commits != CommitStyle::Automatic {
-            // The records come again if it fails.
+            // The records are redelivered if it fails.
             let _failed = program.within("commit", program.api_timeout(), control.commit()).await;
         }
         let result = self.end().await;

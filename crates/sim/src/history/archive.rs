@@ -1,4 +1,4 @@
-//! [`Archive`]: all batches that were ever committed, also if retention, compaction, a deletion or a fault has removed them since.
+//! [`Archive`]: all batches that were ever committed, even if retention, compaction, a deletion or a fault has removed them since.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

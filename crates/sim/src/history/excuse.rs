@@ -1,6 +1,6 @@
 //! [`Excuse`]: the reasons for which a checker may exempt a record from a check.
 
-/// An event after which Kafka itself does not keep a promise. It excuses only the records, commits and transactions that it has affected,
+/// An event after which Kafka itself does not keep a guarantee. It excuses only the records, commits and transactions that it has affected,
 /// never a whole run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
@@ -12,7 +12,7 @@ pub enum Excuse {
     LostRecords,
     /// A coordinator's log has lost committed records, or the whole cluster was wiped.
     LostCoordinatorState,
-    /// The topic was deleted and created again.
+    /// The topic was deleted and recreated.
     TopicRecreated,
     /// A coordinator without current metadata has refused a commit as if its topic had been deleted.
     TopicUnknownToCoordinator,

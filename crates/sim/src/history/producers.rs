@@ -100,7 +100,7 @@ pub struct Failure {
     pub partition: Option<i32>,
     /// Whether the record itself is not the cause.
     pub is_retriable: bool,
-    /// Whether the producer has failed for good.
+    /// Whether the producer has failed permanently.
     pub is_fatal: bool,
     /// Whether the record may be in the log.
     pub maybe_written: bool,
@@ -149,7 +149,8 @@ pub struct ProducerPromises {
     pub time_to_deliver: Duration,
     /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
     pub recovery_time: Option<Duration>,
-    /// How long it may need to find a new leader after a host has died (unhealthy_36). `None` if its settings make it wait for a timeout.
+    /// How long it may need to find a new leader after a host has died (behaviour unhealthy_36). `None` if its settings make it wait for a
+    /// timeout.
     pub failover_time: Option<Duration>,
 }
 

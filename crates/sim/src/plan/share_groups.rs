@@ -22,8 +22,8 @@ const TRUE_OR_FALSE: &[&str] = &["true", "false"];
 pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::one_of("share.version", &["1"]).percent(10),
     Setting::range("group.share.max.size", 1, 4).percent(5),
-    // With fewer sessions than workers, one worker waits for ever (share_17). The sessions of frozen processes can still exhaust this
-    // limit.
+    // With fewer sessions than workers, one worker waits forever (behaviour share_17). The sessions of frozen processes can still exhaust
+    // this limit.
     Setting::range("group.share.max.share.sessions", 3, 6).percent(5),
     Setting::range("group.share.assignment.interval.ms", 0, 5_000).percent(50),
     Setting::range("group.share.delivery.count.limit", 2, 10).percent(50),

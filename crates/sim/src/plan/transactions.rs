@@ -56,7 +56,7 @@ const OUTPUT_SETTINGS: &[Setting] = &[
 
 /// The group of the processors.
 pub(crate) const PROCESSOR_GROUP: &str = "billing";
-/// How often a `TransactSession` renews its offsets while it gets no input (transactions_82).
+/// How often a `TransactSession` renews its offsets while it gets no input (behaviour transactions_82).
 pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The parameters of the transactions.

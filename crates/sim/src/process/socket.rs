@@ -1,6 +1,6 @@
 //! [`Sockets`]: the connections of a process.
 //!
-//! A task of the machine moves the frames of a connection, also while the process is frozen and after it has closed the connection.
+//! A task of the machine moves the frames of a connection, even while the process is frozen and after it has closed the connection.
 
 use std::future::{pending, poll_fn};
 use std::io;

@@ -139,7 +139,7 @@ async fn input_ended(sim: &Sim) {
 
 /// Waits while the producer works through its backlog, so that the records of `prove_recovery` do not have to wait behind it.
 ///
-/// The backlog moves as long as further records go out for the first time. Retries do not count, because they can go on for ever.
+/// The backlog moves as long as further records go out for the first time. Retries do not count, because they can go on forever.
 async fn wait_for_backlog(Session { recorder, client, .. }: &Session) {
     let ProducerRecorder { sim, id, plan } = recorder;
     let started_at = sim.now();

@@ -57,8 +57,8 @@ impl ProducerRecorder {
 
     /// Notes the end of a wait for `record`, or for all records, if it is late.
     ///
-    /// The timeout of a batch that was sent counts from its youngest record (accumulator_65). That one was queued before the batch's first
-    /// attempt, and before the awaited record could have expired in its queue.
+    /// The timeout of a batch that was sent counts from its youngest record (behaviour accumulator_65). That one was queued before the
+    /// batch's first attempt, and before the awaited record could have expired in its queue.
     ///
     /// A record in an open batch gets its start time from the driver, up to 2 % of the timeout after `send`. If the process freezes before
     /// that, the timeout starts only after the freeze.
@@ -93,7 +93,7 @@ impl ProducerRecorder {
         }
     }
 
-    /// Reports a broken promise that the program sees by itself.
+    /// Reports a broken guarantee that the program sees by itself.
     pub(super) fn report(&self, kind: &str, details: std::fmt::Arguments<'_>) {
         let now = self.sim.now();
         self.sim.history().broken.push(format!("{kind}: c{} at {now:?}: {details}", self.id));

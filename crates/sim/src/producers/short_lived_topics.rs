@@ -1,4 +1,5 @@
-//! A program that writes to new topics all the time, such as a gateway with a topic for each job. Its memory must not grow (accumulator_68).
+//! A program that writes to new topics all the time, such as a gateway with a topic for each job. Its memory must not grow (behaviour
+//! accumulator_68).
 
 use std::sync::Arc;
 

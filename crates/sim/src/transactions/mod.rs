@@ -23,7 +23,7 @@ use crate::supervisor::supervise;
 
 /// The time for the remaining work in a healthy cluster, apart from the recovery of the clients.
 const WORK_TIMEOUT: Duration = secs(120);
-/// Programs that need longer repeat their work for ever.
+/// Programs that need longer repeat their work forever.
 const RUN_TIME_MAX: Duration = secs(3_000);
 const PAUSE_MAX: Duration = secs(20);
 /// How long all processors are stopped after a long idle period.
@@ -55,7 +55,8 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     }
 }
 
-/// Lets the processors idle for longer than offsets are kept, and then restarts them. Their offsets must still exist (transactions_82).
+/// Lets the processors idle for longer than offsets are kept, and then restarts them. Their offsets must still exist (behaviour
+/// transactions_82).
 pub(crate) async fn pass_quiet_night(sim: &Sim) {
     let Some(plan) = sim.plan.transactions.as_ref().filter(|plan| plan.has_quiet_night) else { return };
     let renews = |plan: &ProgramPlan| {

@@ -62,7 +62,7 @@ impl WireObserver {
         self.brokers.insert(connection, broker);
     }
 
-    /// Notes that the client has closed a connection, also if the broker had closed it first.
+    /// Notes that the client has closed a connection, even if the broker had closed it first.
     pub(crate) fn disconnect(&self) {
         self.sim.history().disconnects.entry(self.client).or_default().push(self.sim.now());
     }

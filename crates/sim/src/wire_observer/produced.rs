@@ -1,6 +1,6 @@
 //! Observes the records that producers send, and the brokers' responses to them.
 //!
-//! A topic that is deleted and created again keeps its name. So only the requests show which topic a record belongs to.
+//! A topic that is deleted and recreated keeps its name. So only the requests show which topic a record belongs to.
 
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ pub(super) fn note_request(
     carried
 }
 
-/// A process that was frozen must read its sockets before it sends new records (unhealthy_64).
+/// A process that was frozen must read its sockets before it sends new records (behaviour unhealthy_64).
 pub(super) fn check_closed_connection(
     carried: &[RequestRecords],
     closed_at: Duration,

@@ -174,7 +174,7 @@ impl FaultyFileSystem {
         for dir in &state.durable.dirs {
             self.inner.create_dir_all(dir)?;
         }
-        // A file is lost with a directory that was never durable, also if that was renamed or deleted since.
+        // A file is lost with a directory that was never durable, even if that was renamed or deleted since.
         let has_dir = |path: &Path| {
             path.parent().is_none_or(|dir| dir.as_os_str().is_empty() || self.inner.exists(dir))
         };

@@ -125,7 +125,7 @@ pub trait File: Debug + Send + Sync {
 
 /// A lock that is released on drop.
 pub trait FileLock: Debug + Send + Sync {
-    /// Makes all files and directories durable that are on the volume of the locked file, also those of other programs (syncfs).
+    /// Makes all files and directories durable that are on the volume of the locked file, including those of other programs (syncfs).
     ///
     /// It is a method of the lock because Linux reports only the write errors since a file was opened.
     ///

@@ -61,9 +61,9 @@ pub struct CompactionPass {
     last_offsets_of_producers: BTreeMap<i64, i64>,
     /// The offsets at which a new leader has taken over.
     ///
-    /// Recovery and followers learn the epochs from the batches. Suppose that epoch 6 begins at offset 7, and that compaction removes 7 to
-    /// 15. A replica that reads this log would believe that the previous epoch ends at 16. As the leader, it would then let a former leader
-    /// keep an uncommitted record at offset 7, and the replicas would differ for ever.
+    /// Recovery and followers learn the epochs from the batches. Suppose that epoch 6 begins at offset 7, and compaction removes offsets
+    /// 7 to 15. A replica that reads this log would believe the previous epoch ends at 16. As the leader, it would then let a former leader
+    /// keep an uncommitted record at offset 7, and the replicas would differ forever.
     epoch_starts: BTreeSet<i64>,
     transactions: CleanedTransactions,
     truncations: u64,

@@ -240,7 +240,7 @@ impl Log {
         }))
     }
 
-    /// The first step of [`close`](Self::close), if the parent directory is synced already.
+    /// The first step of [`close`](Self::close), if the parent directory is already synced.
     pub(crate) fn begin_close_in_synced_dir(&mut self, is_one_of_many: bool) -> Result<Option<PendingClose>> {
         self.flush_state.parent_synced = true;
         self.begin_close(is_one_of_many)

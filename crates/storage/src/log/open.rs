@@ -162,7 +162,7 @@ impl Log {
     /// because timestamps come from the producers and are not reliable.
     ///
     /// A snapshot does not contain completed transactions. Those with markers from `markers_from` on are read from the log, for the last
-    /// stable offset and the transaction indexes. That scans whole segments, also after a clean shutdown. `damaged_from` is the first
+    /// stable offset and the transaction indexes. That scans whole segments, even after a clean shutdown. `damaged_from` is the first
     /// segment whose transaction index must be rebuilt in any case.
     pub(super) fn rebuild_producer_state(
         &mut self,

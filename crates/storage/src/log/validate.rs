@@ -120,7 +120,7 @@ impl ValidatedRecords {
         Ok(Self { batches, origin, check: None, info: all })
     }
 
-    /// Whether this is a client's batch with another codec than the topic's `compression.type`.
+    /// Whether this is a client's batch with a different codec than the topic's `compression.type`.
     #[must_use]
     pub fn needs_recompression(&self, config: &LogConfig) -> bool {
         let differs =
@@ -176,7 +176,7 @@ impl ValidatedRecords {
 
     /// Checks the limits in the topic's settings.
     pub(super) fn check_config(&self, config: &LogConfig, now_ms: i64) -> Result<()> {
-        // A refused marker would keep its transaction open for ever.
+        // A refused marker would keep its transaction open forever.
         if self.batches.iter().all(RecordBatch::is_control) {
             return Ok(());
         }

@@ -173,7 +173,7 @@ fn log_31_power_cut_keeps_acknowledged_records_and_topic_ids() {
     }
 }
 
-/// The topic was deleted and created again. With the old recovery point, recovery would skip new records. With the old log start offset, it
+/// The topic was deleted and recreated. With the old recovery point, recovery would skip new records. With the old log start offset, it
 /// would treat them as deleted.
 #[test]
 fn field_10_recreated_log_ignores_checkpoints_of_the_old_one() {

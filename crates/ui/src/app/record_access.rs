@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use super::place::SavedPlaces;
 use crate::http::{ApiError, ApiResult};
 
-/// Each reader holds a few MiB (ui_06).
+/// Each reader holds a few MiB (behaviour ui_06).
 const MAX_READERS: usize = 4;
 const MAX_WAITING_READERS: usize = 32;
 const MAX_FOLLOWERS: usize = 10;

@@ -74,7 +74,7 @@ impl Disks {
                 continue;
             }
             let described = app.admin.describe_log_dirs([broker.id]).timeout(POLL_TIMEOUT).await;
-            // Without the right to ask, the page shows no sizes.
+            // Without the permission to ask, the page shows no sizes.
             for dir in described.and_then(milena::admin::PerItem::all).into_iter().flatten().flatten() {
                 for (id, replica) in &dir.replicas {
                     if let Some(size) =

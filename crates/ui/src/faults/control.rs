@@ -46,7 +46,7 @@ pub(crate) async fn broker_states(config: &ClusterConfig) -> ApiResult<Vec<Repor
 pub(crate) async fn post(State(app): AppState, Json(body): Json<Value>) -> ApiResult {
     let request = ControlRequest::parse(body.to_string().as_bytes());
     let request = request.map_err(|(_, error)| ApiError::invalid(error.message))?;
-    // The other commands would read and write records without the rights of the page's login.
+    // The other commands would read and write records without the permissions of the page's login.
     if !request.command.is_for_people() {
         return Err(ApiError::invalid("the page takes only the commands of `milena cluster`"));
     }

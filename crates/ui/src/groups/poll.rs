@@ -1,4 +1,4 @@
-//! Polls the groups. This is the only poll that runs without a tab, because the history of the lag needs it (ui_13).
+//! Polls the groups. This is the only poll that runs without a tab, because the history of the lag needs it (behaviour ui_13).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! [`Access`]: the checks that each request passes, and the headers that each response gets (ui_26 to ui_30).
+//! [`Access`]: the checks that each request passes, and the headers that each response gets (behaviours ui_26 to ui_30).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

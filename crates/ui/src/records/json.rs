@@ -1,4 +1,4 @@
-//! A record in the format of `milena consume -J`. Values stay strings, so that no digit and no key is lost (ui_01).
+//! A record in the format of `milena consume -J`. Values stay strings, so that no digit and no key is lost (behaviour ui_01).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

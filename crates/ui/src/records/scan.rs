@@ -260,7 +260,7 @@ impl Scan {
                 self.totals.records += block.records;
                 self.merge.complete(records.partition, block, next_offset);
             }
-            // A poll is ready at once while records are buffered. Stop must not wait for all of them (ui_05).
+            // A poll is ready at once while records are buffered. Stop must not wait for all of them (behaviour ui_05).
             tokio::task::yield_now().await;
         }
         Ok(())

@@ -8,7 +8,7 @@ use super::decimal::Decimal;
 use super::fields::{Content, FieldPath};
 
 const MAX_TERMS: usize = 32;
-/// The limit for the program of one text, and for its cache (ui_06).
+/// The limit for the program of one text, and for its cache (behaviour ui_06).
 const MAX_FINDER_BYTES: usize = 512 << 10;
 /// The operators with the orders that match. `:` has none: it looks for a part of the text.
 const OPERATORS: [(&str, &[Ordering]); 8] = [

@@ -57,7 +57,7 @@ pub(crate) async fn value(
     let value = read(&app, path).await?.value.unwrap_or_default();
     let mut part = value.slice(range.offset.min(value.len())..);
     part.truncate(range.length.unwrap_or(usize::MAX));
-    // A browser must never show these bytes as a page (ui_29).
+    // A browser must never show these bytes as a page (behaviour ui_29).
     Ok(([("content-disposition", "attachment")], send_in_parts("application/octet-stream", part, permit))
         .into_response())
 }
@@ -183,7 +183,8 @@ pub(crate) async fn produce(
     let mut record = Record::to(&topic).headers(&headers);
     (record.key, record.value, record.partition) = (key.as_deref(), value.as_deref(), new.partition);
     let producer = shared_producer(&app)?;
-    // A missing right can fail a producer permanently. The next record gets a new one, because the user may have been granted it by then.
+    // A missing permission can fail a producer permanently. The next record gets a new one, because the user may have been granted it by
+    // then.
     let discard_producer = |_: &milena::Error| drop(app.records.producer.lock().take());
     let delivery = producer.send(record).await.inspect_err(discard_producer)?;
     let sent_at = Instant::now();

@@ -100,7 +100,7 @@ pub(crate) async fn get(
     Ok(Json(row(&app, &TopicHealth::of(&topic))))
 }
 
-/// While no broker answers, the old figures stay (ui_20).
+/// While no broker answers, the old figures stay (behaviour ui_20).
 async fn refresh_figures(app: &App, topics: &[Arc<TopicInfo>]) {
     if app.cluster.latest().outage.is_none() {
         app.topic_stats.refresh_offsets(&app.admin, topics).await;

@@ -29,7 +29,7 @@ pub enum Scenario {
     CoordinatorDies,
     /// Another member, with the group's protocol and subscription, joins, holds partitions without reading for 2 s, and leaves.
     Rebalance,
-    /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) for good. The cluster
+    /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) permanently. The cluster
     /// expires the dead member at once.
     ClientCrashes,
     /// All brokers are away for 10 s. If the client writes, that begins during a write.

@@ -169,7 +169,7 @@ impl Controller {
         }
     }
 
-    /// Sends no further request, also while a caller still waits for one of its operations.
+    /// Sends no further request, even while a caller still waits for one of its operations.
     #[cfg(feature = "simulation")]
     pub(crate) fn kill(&self) {
         *self.active.lock() = None;

@@ -51,8 +51,8 @@ impl ControlFence {
     /// requests. Such a late copy is rejected, but the latest request may be repeated.
     ///
     /// # Errors
-    /// STALE_BROKER_EPOCH, STALE_CONTROLLER_EPOCH, or INVALID_UPDATE_VERSION if a later request of the same controller was accepted
-    /// already. Nothing changes then.
+    /// STALE_BROKER_EPOCH, STALE_CONTROLLER_EPOCH, or INVALID_UPDATE_VERSION if a later request of the same controller was already
+    /// accepted. Nothing changes then.
     pub(crate) fn admit(&mut self, stamp: ControlStamp) -> Result<bool, ErrorCode> {
         let ControlStamp { controller_epoch, broker_epoch, sequence } = stamp;
         if broker_epoch != -1 && broker_epoch < self.broker_epoch {

@@ -119,7 +119,7 @@ impl ControllerEngine {
         Ok(())
     }
 
-    /// Checks the total number of partitions in a request (Kafka: `ReplicationControlManager.validateTotalNumberOfPartitions`). Like in
+    /// Checks the total number of partitions in a request (Kafka: `ReplicationControlManager.validateTotalNumberOfPartitions`). As in
     /// Kafka, this is the first check, and it rejects all topics of the request.
     ///
     /// # Errors
@@ -398,7 +398,7 @@ fn validate_configs(
     Ok(checked)
 }
 
-/// Applies changes to `configs`, in order. Does not check the new values. `default_list` returns `None` for a setting that is no list.
+/// Applies changes to `configs`, in order. Does not check the new values. `default_list` returns `None` for a setting that is not a list.
 pub(crate) fn apply_config_changes(
     mut configs: BTreeMap<String, String>,
     changes: Vec<ConfigChange>,

@@ -212,7 +212,7 @@ impl RegistryEngine {
     /// Ends the session of a broker that is stopping.
     ///
     /// # Errors
-    /// [`RegistryError::NoSession`] if the session has ended already, or the broker has registered again.
+    /// [`RegistryError::NoSession`] if the session has already ended, or the broker has registered again.
     pub(crate) fn unregister(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
         self.session_mut(broker, epoch)?;
         self.end_session(broker);

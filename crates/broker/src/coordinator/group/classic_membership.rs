@@ -71,7 +71,7 @@ pub(super) fn join(
 }
 
 /// Puts the new id of a static member that returns during a rebalance into the group's last record. Otherwise the next coordinator
-/// would load the old id, and fence the member for good.
+/// would load the old id, and fence the member permanently.
 fn write_member_id(context: &mut GroupContext<'_>, group_id: &str, instance_id: &str, new_id: String) {
     let Some(mut record) = context.state.classic(group_id).cloned() else { return };
     let member =

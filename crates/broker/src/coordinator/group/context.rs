@@ -54,7 +54,7 @@ pub(crate) enum GroupTimer {
 /// What a cleanup removes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cleanup {
-    /// Offsets of deleted topics. It runs at once, because a topic that is created again must not inherit
+    /// Offsets of deleted topics. It runs at once, because a topic that is recreated must not inherit
     /// them.
     DeletedTopics,
     /// Expired offsets, and groups without offsets and members. It first runs one interval after loading, so that members

@@ -24,7 +24,7 @@ pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 #[derive(Debug)]
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
-    /// The topics that these names mean for the coordinator. A deleted topic is missing, also if the MetadataCache still has it.
+    /// The topics that these names mean for the coordinator. A deleted topic is missing, even if the MetadataCache still has it.
     pub(crate) topic_ids: BTreeMap<String, Uuid>,
     /// The topics and partitions that have offsets in open transactions.
     pub(crate) unstable: BTreeSet<(String, i32)>,

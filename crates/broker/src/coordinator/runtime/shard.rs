@@ -48,7 +48,7 @@ pub(crate) trait CoordinatorShard: Sized + Send + 'static {
 
     fn on_timer(context: &mut ShardContext<'_, Self>, timer: Self::Timer);
 
-    /// Runs when topics may have been deleted, or deleted and created again.
+    /// Runs when topics may have been deleted, or deleted and recreated.
     fn on_topics_deleted(_context: &mut ShardContext<'_, Self>) {}
 }
 
@@ -149,7 +149,7 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         self.output.after_write.push(Box::new(then));
     }
 
-    /// Runs `work` on a blocking thread after this turn, also if the write is refused. Then queues `then` as an operation with `key`.
+    /// Runs `work` on a blocking thread after this turn, even if the write is refused. Then queues `then` as an operation with `key`.
     pub(crate) fn run_aside<R: Send + 'static>(
         &mut self,
         key: OperationKey,

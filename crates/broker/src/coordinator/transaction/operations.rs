@@ -198,7 +198,7 @@ pub(super) fn expire(context: &mut TransactionContext<'_>, id: &str) -> bool {
     can_expire
 }
 
-/// Answers an EndTxn for a transaction that is decided already, by an earlier request or by its timeout.
+/// Answers an EndTxn for a transaction that is already decided, by an earlier request or by its timeout.
 fn repeat_end(
     context: &mut TransactionContext<'_>,
     id: &str,

@@ -78,7 +78,7 @@ pub(crate) enum ClientAction {
 pub(crate) struct SeenAppend {
     pub(crate) partition: JournalPartition,
     pub(crate) offsets: RangeInclusive<i64>,
-    /// The epochs in which this broker has led without a break. A batch with another epoch at these offsets is another batch.
+    /// The epochs in which this broker has led without interruption. A batch with another epoch at these offsets is another batch.
     pub(crate) epochs: RangeInclusive<i32>,
     pub(crate) acks: i16,
     /// Negative without idempotence.

@@ -344,7 +344,7 @@ impl RecordState {
 
 /// Returns how many records of a batch are delivered together after `count` failed deliveries; None if there is no limit yet.
 ///
-/// One record that crashes its consumer must not use up the delivery attempts of the other records in its batch (share_24).
+/// One record that crashes its consumer must not use up the delivery attempts of the other records in its batch (behaviour share_24).
 pub(super) fn suspect_limit(batch_records: i64, count: i16, delivery_limit: i16) -> Option<i64> {
     let halvings =
         u32::try_from(count.saturating_sub((delivery_limit + 1) / 2)).ok().filter(|_| delivery_limit > 2)?

@@ -35,7 +35,7 @@ pub(crate) struct LeaderAppend {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Appended {
     pub(crate) info: LogAppendInfo,
-    /// The leader epoch since which this broker leads without a break.
+    /// The leader epoch since which this broker leads without interruption.
     pub(crate) led_since: i32,
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct Partition {
     state: Mutex<ReplicationState>,
     /// Copy of the high watermark in `state`, for readers without its lock.
     high_watermark: AtomicI64,
-    /// The leader epoch since which this broker leads without a break.
+    /// The leader epoch since which this broker leads without interruption.
     led_since: AtomicI64,
     /// Increases before and after each truncation, so it is odd during one.
     truncation_steps: AtomicU64,
@@ -84,7 +84,7 @@ impl Partition {
         }
     }
 
-    /// Stops serving the partition. All requests get an error, also those that are waiting.
+    /// Stops serving the partition. All requests get an error, including those that are waiting.
     pub(super) fn stop(&self) {
         self.give_up(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
@@ -543,7 +543,7 @@ impl Partition {
         }
     }
 
-    /// The leader epoch since which this broker leads without a break; `None` if it does not lead.
+    /// The leader epoch since which this broker leads without interruption; `None` if it does not lead.
     pub(crate) fn leads_since(&self) -> Option<i32> {
         let state = self.state.lock();
         let leads = state.role() == Role::Leader && self.gone.get().is_none();

@@ -1,4 +1,4 @@
-//! A topic that is deleted and created again with the same name.
+//! A topic that is deleted and recreated with the same name.
 
 use std::path::Path;
 use std::time::Duration;

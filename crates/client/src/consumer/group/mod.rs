@@ -80,7 +80,7 @@ enum PartitionSource {
     Assigned,
 }
 
-/// A running poll. The time that the application waits in it does not count for max.poll.interval.ms.
+/// A running poll. The time that the application waits in it does not count against max.poll.interval.ms.
 struct PollGuard<'a>(&'a GroupControl);
 
 impl<'a> PollGuard<'a> {
@@ -300,7 +300,7 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// Like [`commit`](Self::commit). Also [`ErrorKind::CommitFailed`] if the partition was revoked since the record's poll, or its
-    /// topic was deleted and created again.
+    /// topic was deleted and recreated.
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
         self.control.commit_record(last_handled).await
     }
@@ -308,7 +308,7 @@ impl GroupConsumer {
     /// Marks this record and all earlier ones of its partition as handled. It needs `enable.auto.offset.store=false`: auto-commit and
     /// [`commit`](Self::commit) then cover only stored records, even after a seek.
     ///
-    /// The call is ignored if the partition was revoked since the record's poll, or its topic was deleted and created again.
+    /// The call is ignored if the partition was revoked since the record's poll, or its topic was deleted and recreated.
     ///
     /// # Errors
     /// [`ErrorKind::Refused`] unless `enable.auto.offset.store=false` is set, or if a processor or a `TransactSession` owns the consumer.

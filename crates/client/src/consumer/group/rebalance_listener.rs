@@ -83,7 +83,7 @@ impl<L: RebalanceListener> AnyListener for L {
 /// The event of a callback, and its result.
 type CallbackOutcome = (RebalanceEvent, Result<()>);
 
-/// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll (consumer_92).
+/// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll (behaviour consumer_92).
 enum RunningCallback {
     /// The mutex is never locked. It makes the consumer `Sync`, so that its futures can move between threads.
     InPoll(Mutex<Pin<Box<dyn Future<Output = CallbackOutcome> + Send>>>),
@@ -126,7 +126,7 @@ impl Drop for CallbackWait<'_> {
     }
 }
 
-/// While this exists, the time counts for max.poll.interval.ms.
+/// While this exists, the time counts against max.poll.interval.ms.
 struct CallbackGuard<'a>(&'a GroupControl);
 
 impl Drop for CallbackGuard<'_> {

@@ -1,4 +1,4 @@
-//! [`ConsumerControl`]: pause, seek and close from other tasks, and the look-ups of partitions and offsets.
+//! [`ConsumerControl`]: pause, seek and close from other tasks, and the lookups of partitions and offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

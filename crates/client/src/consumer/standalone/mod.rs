@@ -206,9 +206,9 @@ impl Consumer {
         self.control.offsets_for_times(times).await
     }
 
-    /// Returns the last record of a partition, also if transaction markers or aborted records follow it. None if it has no record.
+    /// Returns the last record of a partition, even if transaction markers or aborted records follow it. None if it has no record.
     ///
-    /// The search replaces the assignment, also if this future is dropped.
+    /// The search replaces the assignment, even if this future is dropped.
     ///
     /// # Errors
     /// Like [`offsets_for`](Self::offsets_for) and [`poll`](Self::poll). [`ErrorKind::Timeout`] if the search has not advanced for

@@ -1,4 +1,4 @@
-//! The small calls of the consumers: pause, seek, look-ups, and each way to commit.
+//! The small calls of the consumers: pause, seek, lookups, and each way to commit.
 
 use milena::consumer::OffsetAndMetadata;
 use milena::{ConsumerRecord, ConsumerRecords};

@@ -191,8 +191,8 @@ impl BufferState {
         })
     }
 
-    /// Queues the rest of a paused partition's current batches again, where they count for the limits and can be evicted. Drops
-    /// a decompressed batch (consumer_95).
+    /// Queues the rest of a paused partition's current batches again, where they count against the limits and can be evicted. Drops
+    /// a decompressed batch (behaviour consumer_95).
     fn requeue_current(&mut self, partition: &TopicPartition) {
         let buffered = self.partitions.get_mut(partition);
         let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else { return };

@@ -55,7 +55,7 @@ enum ClassicPhase {
     Assigned(BTreeSet<TopicPartition>),
 }
 
-/// The generation of the last JoinGroup, until a SyncGroup succeeds (consumer_75).
+/// The generation of the last JoinGroup, until a SyncGroup succeeds (behaviour consumer_75).
 ///
 /// A coordinator stores a generation only when the leader's assignment arrives. Until then, the generation exists only in the memory of
 /// one broker, and its number means nothing to any other. Suppose that broker 1 answers JoinGroup with generation 8 and then dies. Broker
@@ -222,7 +222,7 @@ impl ClassicMembership {
         member.member_id.clone_from(&response.member_id);
         self.last_generation = Some(response.generation_id);
         // The coordinator keeps a static member that does not join in time, and the leader may give its partitions away. With this
-        // generation, the member could commit records that another member has handled meanwhile (consumer_75).
+        // generation, the member could commit records that another member has handled meanwhile (behaviour consumer_75).
         if has_missed_generation && !self.lifecycle.owned.get().is_empty() {
             tracing::warn!(
                 group = self.lifecycle.config.group_id,

@@ -39,7 +39,7 @@ const REFRESH_TIME: Duration = Duration::from_millis(200);
 /// The fraction of the close timeout that is reserved for leaving the group, in case the last commit does not complete.
 const LEAVE_SHARE: u32 = 4;
 
-/// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (transactions_82).
+/// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (behaviour transactions_82).
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(20);
 const RENEWAL_INTERVAL_MAX: Duration = Duration::from_hours(1);
 
@@ -72,7 +72,7 @@ struct CommitInFlight {
 
 /// Commits offsets, for calls of the application and for auto-commit.
 ///
-/// Unchanged offsets are sent too, because a delayed request may have overwritten them at the coordinator (consumer_80).
+/// Unchanged offsets are sent too, because a delayed request may have overwritten them at the coordinator (behaviour consumer_80).
 #[derive(Debug)]
 pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
@@ -162,7 +162,7 @@ impl CommitManager {
             return OffsetsToCommit::new();
         }
         // A paused partition is not fetched, so we would not notice if its topic were recreated. Older brokers commit by topic name, and
-        // would apply the old offset to the new topic, so we refresh the metadata first (consumer_84).
+        // would apply the old offset to the new topic, so we refresh the metadata first (behaviour consumer_84).
         let can_wait = !self.is_closing && group.released.is_none();
         if !std::mem::take(&mut self.has_requested_metadata)
             && can_wait
@@ -531,11 +531,11 @@ pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -
 #[derive(Debug)]
 pub(super) struct CommitCall {
     pub(super) offsets: OffsetsToCommit,
-    /// A partition that was removed from `offsets`, because its topic was deleted and created again.
+    /// A partition that was removed from `offsets`, because its topic was deleted and recreated.
     pub(super) recreated: Option<TopicPartition>,
     /// The id of the last assignment or seek before the call.
     pub(super) last_id: FetchId,
-    /// Whether the consumer has a subscription. It must then have owned the partitions without a break since `last_id`.
+    /// Whether the consumer has a subscription. It must then have owned the partitions without interruption since `last_id`.
     pub(super) is_subscribed: bool,
     pub(super) mode: CommitMode,
     pub(super) called_at: Instant,

@@ -234,7 +234,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
         self.lifecycle.begin_turn(turn);
         self.unsent.subscription |= self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
-        // Only the response to a heartbeat shows whether the member is fenced, so one is sent at once (field_36).
+        // Only the response to a heartbeat shows whether the member is fenced, so one is sent at once (behaviour field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
         }
@@ -373,7 +373,7 @@ impl Reconciliation {
     }
 
     /// Returns all partitions that the member has, or may take before the coordinator receives a heartbeat that is submitted now.
-    /// The coordinator may give any other partition to another member (consumer_55).
+    /// The coordinator may give any other partition to another member (behaviour consumer_55).
     fn reported(&self) -> BTreeSet<(Uuid, i32)> {
         // Suppose that the member is offered partition 3, but must wait for the metadata of its topic. It sends a heartbeat, the metadata
         // arrives, and it starts to read. Meanwhile the coordinator has decided to move partition 3 again. If the heartbeat listed only the

@@ -119,7 +119,7 @@ pub fn decode_subscription(
         rack: subscription.rack_id,
     };
     match (assignor, subscription.user_data) {
-        // A member that has released its partitions sends the previous ones here. Like in Kafka, invalid data is ignored.
+        // A member that has released its partitions sends the previous ones here. As in Kafka, invalid data is ignored.
         (Assignor::Sticky, user_data) => {
             let had = user_data.and_then(|user_data| decode_sticky(user_data).ok());
             (member.owned, member.generation) = had.unwrap_or_default();

@@ -343,7 +343,7 @@ impl GroupChannel {
         self.reader_rights.notify(usize::MAX);
     }
 
-    /// Forgets these partitions with their positions (field_31).
+    /// Forgets these partitions with their positions (behaviour field_31).
     pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.remove(partitions);
         self.lock().released.clear();

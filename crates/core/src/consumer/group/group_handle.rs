@@ -37,7 +37,7 @@ const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
 /// The future result of a commit. Dropping it does not cancel the commit.
 pub type PendingCommit = Pending<()>;
 
-/// The future result of a look-up of committed offsets. It lacks partitions for which the group has committed none.
+/// The future result of a lookup of committed offsets. It lacks partitions for which the group has committed none.
 pub type PendingCommitted = Pending<OffsetsByPartition>;
 
 /// The application's side of a member of a consumer group; cheap to clone.
@@ -473,7 +473,7 @@ impl GroupHandle {
         }
         let begin =
             |(partition, (mut offset, origin)): (TopicPartition, (OffsetAndMetadata, RecordOrigin))| {
-                // Without an epoch, the next member cannot notice a truncated log (field_32).
+                // Without an epoch, the next member cannot notice a truncated log (behaviour field_32).
                 offset.leader_epoch =
                     offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
                 let topic_id = buffer.with_offsets(&partition, |offsets| {
@@ -563,7 +563,8 @@ impl GroupHandle {
 
 /// Transactions.
 impl GroupHandle {
-    /// Whether a start must be committed (transactions_80) or an offset renewed (transactions_82), and no rebalance is in the way.
+    /// Whether a start must be committed (behaviour transactions_80) or an offset renewed (behaviour transactions_82), and no rebalance is
+    /// in the way.
     pub(super) fn has_start_to_commit(&self) -> bool {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();

@@ -31,13 +31,13 @@ enum OutageCheck {
 
 /// Notices the three ways in which a session ends without a word from the coordinator.
 ///
-/// If heartbeats have no response, the member loses its partitions (consumer_39). That timeout counts from the first such heartbeat, so
-/// that a shorter move of the coordinator costs no partitions (consumer_35). With KIP-848, the broker does not report its session timeout,
-/// so we use the default of session.timeout.ms, which equals the broker's default.
+/// If heartbeats have no response, the member loses its partitions (behaviour consumer_39). That timeout counts from the first such
+/// heartbeat, so that a shorter move of the coordinator costs no partitions (behaviour consumer_35). With KIP-848, the broker does not
+/// report its session timeout, so we use the default of session.timeout.ms, which equals the broker's default.
 ///
-/// If the process was frozen, it has sent no heartbeats. Its records then wait until the coordinator accepts one (consumer_98).
+/// If the process was frozen, it has sent no heartbeats. Its records then wait until the coordinator accepts one (behaviour consumer_98).
 ///
-/// After an outage of the network, a fetch can be faster than the heartbeat that shows the end of the session (consumer_99).
+/// After an outage of the network, a fetch can be faster than the heartbeat that shows the end of the session (behaviour consumer_99).
 #[derive(Debug)]
 pub(super) struct MemberSession {
     timeout_at: Option<Instant>,

@@ -17,7 +17,7 @@ use crate::network::RequestToken;
 use crate::requests::{FetchOffsets, OffsetAndMetadata, TopicIds, committed_offsets};
 use crate::time::Instant;
 
-/// A look-up of committed offsets that the application waits for.
+/// A lookup of committed offsets that the application waits for.
 #[derive(Debug)]
 pub(super) struct CommittedCall {
     pub(super) partitions: BTreeSet<TopicPartition>,
@@ -42,7 +42,7 @@ pub(super) struct OffsetFetchManager {
     /// Partitions that are asked for again after the backoff.
     failed: BTreeSet<TopicPartition>,
     retry: RetrySchedule,
-    /// The application's look-ups, each with a request of its own.
+    /// The application's lookups, each with a request of its own.
     calls: BTreeMap<RequestToken, CommittedCall>,
 }
 
@@ -101,7 +101,8 @@ impl OffsetFetchManager {
         let mut offsets = outcome
             .and_then(|response| committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code));
         for (partition, id) in lookup.partitions {
-            // A seek has priority (field_38), and another member may have committed since an earlier assignment (field_31).
+            // A seek has priority (behaviour field_38), and another member may have committed since an earlier assignment (behaviour
+            // field_31).
             if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
                 continue;
             }
@@ -132,7 +133,7 @@ impl OffsetFetchManager {
         state.buffer.with_offsets(partition, |offsets| offsets.commit_fetched(offset));
         match committed {
             Some(committed) => {
-                // If the leader's epoch is newer, the position is validated first (field_32).
+                // If the leader's epoch is newer, the position is validated first (behaviour field_32).
                 state.move_to(partition, committed.position(), committed.leader_epoch);
             }
             None if self.config.consumer.reset_lookup().is_some() => {
@@ -145,7 +146,7 @@ impl OffsetFetchManager {
     }
 
     /// Retries the lookup after an error. We must never treat an error as "no committed offset", because auto.offset.reset would then skip
-    /// or repeat records (field_37).
+    /// or repeat records (behaviour field_37).
     fn ask_again(&mut self, partition: TopicPartition, error: Error, turn: &mut ConsumerTurn<'_>) {
         match error.code() {
             Some(code @ (ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID)) => {

@@ -55,7 +55,7 @@ impl TransactLoop {
     /// Those of [`commit`](Self::commit).
     pub async fn commit_starts(&self) -> Result<(), TransactionError> {
         self.transactions.begin()?;
-        // The session tries again by itself, so this is no error for the caller. But if every attempt fails, for example because
+        // The session tries again by itself, so this is not an error for the caller. But if every attempt fails, for example because
         // transaction.timeout.ms is shorter than a round trip, this message is the only sign that offsets are about to expire.
         if let Some(cause) = self.commit().await? {
             tracing::warn!(%cause, "a transaction that only commits offsets was aborted, and will be repeated");

@@ -84,7 +84,7 @@ pub(super) struct PartitionOffsets {
     is_skipping: bool,
     /// The program's last commit, until the coordinator confirms it.
     sent: Option<FetchPosition>,
-    /// The offset that the group has, from the look-up of the start or from the program's last confirmed commit.
+    /// The offset that the group has, from the lookup of the start or from the program's last confirmed commit.
     committed: Option<i64>,
     /// A seek that takes effect if the open transaction commits.
     deferred_seek: Option<StartAt>,
@@ -101,7 +101,7 @@ struct OffsetsOrigin {
     truncation: Option<(FetchId, i64)>,
     /// [`Uuid::ZERO`] if the topic is not known.
     topic_id: Uuid,
-    /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was created again.
+    /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was recreated.
     delivered_topic_id: Option<Uuid>,
 }
 
@@ -157,7 +157,8 @@ impl PartitionOffsets {
         }
     }
 
-    /// The program declares all records before this position as handled. Ignored for an earlier assignment or a deleted topic (field_31).
+    /// The program declares all records before this position as handled. Ignored for an earlier assignment or a deleted topic (behaviour
+    /// field_31).
     pub(super) fn stored(&mut self, position: FetchPosition, metadata: &str, origin: RecordOrigin) {
         if !self.owns(origin) || !self.is_of_topic(self.topic_id_of(position.offset, origin)) {
             return;
@@ -353,10 +354,10 @@ impl PartitionOffsets {
     fn catch_up(&mut self) {
         self.note_end_of_skip();
         // Suppose that records 0 to 9 are followed by a transaction marker at 10. Once record 9 is handled, the commit must be 11, or the
-        // group would show a lag of 1 for ever. But while record 9 is in work, a commit of 11 would skip it after a crash.
+        // group would show a lag of 1 forever. But while record 9 is in work, a commit of 11 would skip it after a crash.
         //
         // A program that stores its offsets expects commits to contain only what it has stored. If it has stored 300 and seeks to 700,
-        // `is_skipping` therefore keeps the commit at 300 until it stores a record from after the seek (consumer_82).
+        // `is_skipping` therefore keeps the commit at 300 until it stores a record from after the seek (behaviour consumer_82).
         let follows_position = match self.handling {
             Handling::NextPoll => true,
             Handling::Store | Handling::Processor => !self.is_skipping,
@@ -429,16 +430,17 @@ impl PartitionOffsets {
 
     /// Returns a start that a transaction must commit although it has no record, because the next member would start elsewhere.
     ///
-    /// That is so after a seek, and if auto.offset.reset depends on the time (transactions_80). With `latest`, the next member would start
-    /// later, and skip the records in between.
+    /// That is so after a seek, and if auto.offset.reset depends on the time (behaviour transactions_80). With `latest`, the next member
+    /// would start later, and skip the records in between.
     pub(super) fn unsaved_start(&self, reset_depends_on_time: bool) -> Option<FetchPosition> {
         let is_sought = self.handling == Handling::Transaction && self.is_skipping;
         let must_save = (reset_depends_on_time || is_sought) && self.uncommitted().is_none();
         self.position.filter(|position| must_save && self.committed != Some(position.offset))
     }
 
-    /// Returns the position if the group already has it. Transactions commit it again from time to time (transactions_82): with KIP-848,
-    /// and for a group without members, an offset expires offsets.retention.minutes after its commit, however active the consumer is.
+    /// Returns the position if the group already has it. Transactions commit it again from time to time (behaviour transactions_82): with
+    /// KIP-848, and for a group without members, an offset expires offsets.retention.minutes after its commit, however active the consumer
+    /// is.
     pub(super) fn renewable(&self) -> Option<FetchPosition> {
         self.position
             .filter(|position| self.uncommitted().is_none() && self.committed == Some(position.offset))

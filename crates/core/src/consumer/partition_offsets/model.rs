@@ -22,7 +22,7 @@ enum Event {
     /// The program stores the oldest record that it holds, which may be from before any other event.
     Stored,
     Sought(StartAt),
-    /// This also ends the look-up of a seek.
+    /// This also ends the lookup of a seek.
     Reset(i64),
     Rewound,
     /// The first record of the last poll cannot be decoded.

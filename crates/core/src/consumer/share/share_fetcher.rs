@@ -181,7 +181,7 @@ impl ShareFetcher {
             return Some(AcquiredBatches::new(
                 session.source(key, partition),
                 period,
-                // A detached record must not keep the records of other partitions in memory (share_90).
+                // A detached record must not keep the records of other partitions in memory (behaviour share_90).
                 if data.records.len() <= COPIED_SLICE_MAX {
                     Bytes::copy_from_slice(&data.records)
                 } else {

@@ -200,7 +200,7 @@ pub(in crate::network) fn frame_token(
             (Bytes::copy_from_slice(&u32::try_from(size).unwrap_or(u32::MAX).to_be_bytes()), Bytes::new())
         }
         Some(version) => {
-            // The encoder's buffer is not zeroed, so it gets a placeholder instead of the token (security_33).
+            // The encoder's buffer is not zeroed, so it gets a placeholder instead of the token (behaviour security_33).
             let request = SaslAuthenticateRequest { auth_bytes: vec![0; size].into() };
             let frame = encode_request(&request, version, correlation_id, Some(client_id))?.to_bytes();
             let end = frame.len() - usize::from(version >= FIRST_FLEXIBLE_VERSION);

@@ -89,7 +89,7 @@ pub(super) enum HandshakeError {
     Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool, is_wrong_protocol: bool },
     #[error("the driver has reported a SASL step outside of a login")]
     UnexpectedSaslStep,
-    /// The connection leads to another broker than the metadata says.
+    /// The connection leads to a different broker than the metadata says.
     #[error("this address leads to {}, not to {expected}: {}", name_of(.found.as_deref()), .expected.advice())]
     Misrouted {
         expected: BrokerIdentity,

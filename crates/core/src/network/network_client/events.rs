@@ -47,7 +47,7 @@ impl NetworkClient {
             Event::TlsFailed { connection, reason, is_wrong_protocol } => {
                 let Some(node) = self.nodes.node_of(connection) else { return };
                 if self.state(node) == ConnectionState::Ready {
-                    // Both sides have accepted each other, so this is no failed authentication (security_61).
+                    // Both sides have accepted each other, so this is no failed authentication (behaviour security_61).
                     return self.disconnect(node, DisconnectCause::Lost, &reason, now);
                 }
                 let error = HandshakeError::Authentication {
@@ -112,7 +112,7 @@ impl NetworkClient {
         }
     }
 
-    /// Moves a connection, or an attempt to connect, to the addresses that a lookup has found (connections_60).
+    /// Moves a connection, or an attempt to connect, to the addresses that a lookup has found (behaviour connections_60).
     ///
     /// A broker in Kubernetes or a cloud often returns under the same name at a new address, while the old address drops all packets. The
     /// open connection would then stay silent for request.timeout.ms, so the client closes it.
@@ -132,7 +132,7 @@ impl NetworkClient {
         if let Some(channel) = &state.channel {
             let has_moved =
                 state.addresses.connected.is_some_and(|connected| !addresses.contains(&connected));
-            // The end of a share session would release its records, also if no request is in flight.
+            // The end of a share session would release its records, even if no request is in flight.
             let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
             if is_unresponsive && has_moved && is_safe_to_close && now >= state.addresses.may_follow_name_at {
                 state.addresses.may_follow_name_at = now + self.request_timeout;
@@ -147,7 +147,7 @@ impl NetworkClient {
     }
 
     /// Handles a failed attempt: tries the next address immediately. After the last one, waits for the backoff and looks the name up again
-    /// (connections_16).
+    /// (behaviour connections_16).
     pub(super) fn connect_failed(&mut self, node: NodeLane, reason: &str, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.setup.note_failed_connect();
@@ -394,7 +394,7 @@ impl NetworkClient {
         };
         self.disconnect(node, cause, &error.to_string(), now);
         if matches!(cause, DisconnectCause::AuthenticationFailed { .. }) && !self.is_logged_in() {
-            // Find out now whether the other brokers refuse too (security_30, security_31).
+            // Find out now whether the other brokers refuse too (behaviours security_30, security_31).
             let untried = self.nodes.mains().filter(|(_, state)| !state.has_failed_to_connect());
             for other in untried.map(|(id, _)| id).collect::<Vec<_>>() {
                 self.ready(other, now);

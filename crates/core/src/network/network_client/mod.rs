@@ -84,13 +84,13 @@ pub enum DisconnectCause {
     AuthenticationFailed {
         /// The broker's error code, if it has sent one.
         code: Option<ErrorCode>,
-        /// Whether the listener has another security.protocol than the client.
+        /// Whether the listener has a different security.protocol than the client.
         is_wrong_protocol: bool,
     },
     /// The broker has closed the connection at the first request of a client without SASL. The next connection asks whether a login is
     /// required.
     FirstRequestDropped,
-    /// The address belongs to another broker or another cluster than the metadata says (KIP-1242).
+    /// The address belongs to another broker or a different cluster than the metadata says (KIP-1242).
     Misrouted,
     /// The broker or the network has closed it.
     Lost,
@@ -216,8 +216,8 @@ impl NetworkClient {
 
     /// Updates the nodes from the metadata.
     ///
-    /// Closes the connections to nodes that have left or have another address (connections_17). But a connection to a bootstrap address
-    /// stays open until a broker from the metadata is ready, and an unlisted coordinator stays while it has a connection.
+    /// Closes the connections to nodes that have left or have another address (behaviour connections_17). But a connection to a bootstrap
+    /// address stays open until a broker from the metadata is ready, and an unlisted coordinator stays while it has a connection.
     pub fn set_nodes(&mut self, cluster: &Cluster, now: Instant) {
         self.was_bootstrapped |= !cluster.is_bootstrap();
         let is_open = |state: &NodeConnection| state.state != ConnectionState::Disconnected;
@@ -260,7 +260,7 @@ impl NetworkClient {
     }
 
     /// Adds a coordinator that is missing from `cluster`, so that the client can connect to it. The metadata may have come from a lagging
-    /// broker (metadata_66).
+    /// broker (behaviour metadata_66).
     pub(crate) fn add_coordinator(&mut self, node: Node, cluster: &Cluster) {
         if !cluster.is_bootstrap() && self.nodes.get(node.id.into()).is_none() {
             let identity = self.identity_of(node.id, cluster);
@@ -331,7 +331,7 @@ impl NetworkClient {
             self.drop_connection(before);
         }
         self.connect(node, address, ConnectRace::record_retry);
-        // The host may have a new address (connections_60). The attempts do not wait for the response, because DNS may be down too.
+        // The host may have a new address (behaviour connections_60). The attempts do not wait for the response, because DNS may be down too.
         if self.nodes.get(node).is_some_and(|state| !state.addresses.is_resolving) {
             self.resolve(node);
         }
@@ -608,7 +608,7 @@ impl NetworkClient {
     /// Closes the connection to an unresponsive node whose responses are no longer needed. The node stays unresponsive. A new connection
     /// then checks whether it responds again. The old connection cannot show that, because the host may have restarted and forgotten it.
     ///
-    /// Returns when to call again, if it is too early (unhealthy_70).
+    /// Returns when to call again, if it is too early (behaviour unhealthy_70).
     pub(crate) fn abandon(&mut self, node: NodeId, now: Instant) -> Instant {
         let abandon_at = self.nodes.get(node.into()).map_or(now, NodeConnection::abandon_at);
         if now < abandon_at {
@@ -623,7 +623,7 @@ impl NetworkClient {
 
     /// Closes a connection on which a response arrives much more slowly than earlier ones did. The next fetch is then small.
     ///
-    /// Returns when to call again, if no event comes before (consumer_77).
+    /// Returns when to call again, if no event comes before (behaviour consumer_77).
     pub(crate) fn abandon_slow_response(&mut self, node: impl Into<NodeLane>, now: Instant) -> Instant {
         let node = node.into();
         let Some(state) = self.nodes.get_mut(node) else { return Instant::FAR_FUTURE };

@@ -13,8 +13,8 @@ use crate::time::Instant;
 const PROMISING_ATTEMPTS_MAX: u32 = 4;
 
 /// If no broker is connected, the client connects to the next one in parallel after this time. The time doubles for each further one. 5 ms
-/// are longer than a handshake within a data centre, and too short to notice if the first broker is dead (unhealthy_39). With slower
-/// networks the client opens some connections that it does not need.
+/// are longer than a handshake within a data centre, and too short to notice if the first broker is dead (behaviour unhealthy_39). With
+/// slower networks the client opens some connections that it does not need.
 const CONNECT_STAGGER: Duration = Duration::from_millis(5);
 
 /// The maximum of this delay, as in RFC 8305.
@@ -56,7 +56,7 @@ pub enum NodeReadiness {
 }
 
 impl NetworkClient {
-    /// Selects the node for a request that any broker can answer (connections_21). In this order:
+    /// Selects the node for a request that any broker can answer (behaviour connections_21). In this order:
     ///
     /// 1. the connected and responsive node with the fewest requests in flight, stalled and deprioritized ones last,
     /// 2. a node that has started to connect only recently,
@@ -96,8 +96,8 @@ impl NetworkClient {
         Some(found)
     }
 
-    /// Lets requests for any broker prefer other nodes, because this node's response has not helped (metadata_63). Deprioritized nodes
-    /// take turns.
+    /// Lets requests for any broker prefer other nodes, because this node's response has not helped (behaviour metadata_63). Deprioritized
+    /// nodes take turns.
     ///
     /// Connects to another node if necessary. No request waits for that connection, because that node may be dead.
     pub(crate) fn deprioritize(&mut self, node: NodeId, now: Instant) {
@@ -114,7 +114,7 @@ impl NetworkClient {
     }
 
     /// Notes that a broker has answered that it is not the leader or the coordinator. If that goes on, the client connects again
-    /// (metadata_69).
+    /// (behaviour metadata_69).
     pub(crate) fn note_wrong_broker(&mut self, node: NodeId, now: Instant) {
         if !self.nodes.get_mut(node.into()).is_some_and(|state| state.misrouting.note(now)) {
             return;

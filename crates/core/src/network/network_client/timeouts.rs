@@ -189,7 +189,7 @@ fn warn_at(state: &NodeConnection) -> Instant {
 
 /// How connections end, and how their requests in flight fail.
 impl NetworkClient {
-    /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (connections_19).
+    /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (behaviour connections_19).
     pub(super) fn disconnect(&mut self, node: NodeLane, cause: DisconnectCause, reason: &str, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
         if state.state == ConnectionState::Disconnected {

@@ -188,7 +188,7 @@ impl SizeController {
         }
     }
 
-    /// Returns the limits for the next produce request and its batches (accumulator_60, accumulator_61, accumulator_72).
+    /// Returns the limits for the next produce request and its batches (behaviours accumulator_60, accumulator_61, accumulator_72).
     pub(crate) fn produce_sizes(&self, bounds: ProduceBounds) -> ProduceSizes {
         // Never go below the default batch.size. Java's producer sends such batches, so we can assume that every link and gateway carries
         // them.
@@ -212,7 +212,7 @@ impl SizeController {
         was_just_closed && bounds.can_grow && ceiling.failed_bytes > bounds.batch_size
     }
 
-    /// Returns the limits for the next fetch (consumer_76, consumer_77, consumer_79).
+    /// Returns the limits for the next fetch (behaviours consumer_76, consumer_77, consumer_79).
     pub(crate) fn fetch_sizes(&self, bounds: FetchBounds) -> FetchSizes {
         // A fetch may be twice the window, because a response that keeps arriving does not time out.
         let for_link =

@@ -53,7 +53,7 @@ const NOW: Instant = Instant::ORIGIN;
 /// The faults in one history. Late requests come on top, because they are ordinary steps. With four faults, the largest search has about
 /// 350,000 worlds, and all of them take five seconds. Try six after a change of the rules, which takes more than a minute.
 const FAULTS_MAX: usize = 4;
-/// No history needs nearly as many ordinary steps in a row, unless the producer starts new epochs for ever.
+/// No history needs nearly as many ordinary steps in a row, unless the producer starts new epochs forever.
 const STEPS_MAX: usize = 100;
 
 #[derive(Clone, Copy, Debug)]

@@ -87,7 +87,7 @@ impl Sender {
         }
     }
 
-    /// Whether the next request waits for the batches that are still being compressed (accumulator_73).
+    /// Whether the next request waits for the batches that are still being compressed (behaviour accumulator_73).
     ///
     /// The jobs end one after the other. If each result were sent at once, a request would carry a single batch, and five batches in flight
     /// do not saturate a high-latency link. With acks=all, the leader would also wait for its followers once for each batch. So only an

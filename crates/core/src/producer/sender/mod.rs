@@ -192,7 +192,7 @@ impl Sender {
         }
     }
 
-    /// Fails all records that are not acknowledged, also those in flight.
+    /// Fails all records that are not acknowledged, including those in flight.
     fn abort(&mut self, error: &ProduceError) {
         self.accumulator.abort(error);
         self.abort_waiting(error);
@@ -383,7 +383,7 @@ impl Drop for Sender {
     }
 }
 
-/// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (accumulator_27).
+/// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (behaviour accumulator_27).
 impl Sender {
     /// Fails expired batches, marks the age of open ones, and keeps the topics of the others from expiring. Sets `next_expiry`.
     fn expire(&mut self, turn: &mut ProducerTurn<'_>) {
@@ -405,7 +405,7 @@ impl Sender {
             partition.resolve(self.settings.policy, turn.state);
             partition.queue.mark_age(self.settings.expiry_precision(), now);
             // Keep the topic from expiring. Appending to an open batch does not read the clock, so the caller cannot mark the topic as used
-            // (metadata_10).
+            // (behaviour metadata_10).
             if partition.has_pending_records()
                 && let Some(topic) = client.metadata.cluster().topic(&partition.queue.topic)
             {
@@ -416,7 +416,7 @@ impl Sender {
         self.next_expiry = next;
     }
 
-    /// Fails the queued batches without waiting for their timeout, because no broker accepts the client (security_30).
+    /// Fails the queued batches without waiting for their timeout, because no broker accepts the client (behaviour security_30).
     fn fail_unauthenticated(&mut self, failure: &AuthenticationFailure, turn: &mut ProducerTurn<'_>) {
         let error = |queue: &PartitionQueue, _| ProduceError::Authentication {
             topic: Arc::clone(&queue.topic),
@@ -426,7 +426,7 @@ impl Sender {
         self.expire_all(error, turn);
     }
 
-    /// Fails the queued batches without waiting for their timeout, because the client may not get a producer id (idempotence_35).
+    /// Fails the queued batches without waiting for their timeout, because the client may not get a producer id (behaviour idempotence_35).
     fn fail_unauthorized(&mut self, turn: &mut ProducerTurn<'_>) {
         let error = |queue: &PartitionQueue, _| ProduceError::Refused {
             topic: Arc::clone(&queue.topic),
@@ -452,8 +452,8 @@ impl Sender {
 
 /// Fails the partition's expired batches that are in flight. Returns when the next one expires.
 ///
-/// They stay in the request: until their result is known, no new batch of the partition is sent (idempotence_33), and the socket still
-/// uses their memory (field_21).
+/// They stay in the request: until their result is known, no new batch of the partition is sent (behaviour idempotence_33), and the socket
+/// still uses their memory (behaviour field_21).
 fn expire_in_flight(
     partition: &mut PartitionState,
     network: &NetworkClient,
@@ -531,7 +531,7 @@ fn timed_out(queue: &PartitionQueue, timeout: Duration, cause: Option<Arc<str>>)
 /// The minimum time between two searches for unused topics. It needs no timer, because each metadata refresh causes a turn.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Frees the queues and sequences of topics that the producer no longer uses (accumulator_68).
+/// Frees the queues and sequences of topics that the producer no longer uses (behaviour accumulator_68).
 impl Sender {
     /// Frees the topics without records that have left the metadata, which they do after metadata.max.idle.ms.
     fn free_unused_topics(&mut self, turn: &mut ProducerTurn<'_>) {

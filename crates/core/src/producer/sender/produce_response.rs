@@ -157,7 +157,7 @@ impl Sender {
         self.partitions.get_mut(queue)?.take_in_flight(token)
     }
 
-    /// Uses the new leader from the response, if there is one (KIP-951). This saves a metadata request (metadata_07).
+    /// Uses the new leader from the response, if there is one (KIP-951). This saves a metadata request (behaviour metadata_07).
     fn apply_hint(
         &self,
         queue: QueueId,
@@ -173,7 +173,7 @@ impl Sender {
         }
         let hint = LeaderHint { leader_id: leader.leader_id, leader_epoch: leader.leader_epoch };
         let (topic, id) = (&partition.queue.topic, partition.queue.partition);
-        // Ignore the hint if the topic was created again since: the epoch belongs to the former topic.
+        // Ignore the hint if the topic was recreated since: the epoch belongs to the former topic.
         if !sent_to.is_zero() && metadata.cluster().topic_id(topic).is_some_and(|now| now != sent_to) {
             return;
         }
@@ -256,7 +256,7 @@ impl Sender {
         self.routes.are_stale = true;
     }
 
-    /// Limits the size of later batches. The broker's limit applies to all partitions of the topic (accumulator_66).
+    /// Limits the size of later batches. The broker's limit applies to all partitions of the topic (behaviour accumulator_66).
     fn lower_max_batch(&mut self, id: QueueId, bytes: usize, now: Instant) {
         let Some(queue) = self.partitions.expected(id).map(|partition| Arc::clone(&partition.queue)) else {
             return;
@@ -288,7 +288,7 @@ fn count_split(turn: &ProducerTurn<'_>) {
 
 /// Requests a metadata refresh after an error that requires one. A lost connection triggers its own.
 fn demand_refresh(code: ErrorCode, metadata: &mut Metadata) {
-    // A former leader that is cut off from the cluster has lost its followers, and returns these errors (metadata_63).
+    // A former leader that is cut off from the cluster has lost its followers, and returns these errors (behaviour metadata_63).
     let lacks_followers = matches!(
         code,
         ErrorCode::NOT_ENOUGH_REPLICAS

@@ -38,14 +38,14 @@ pub(super) struct Routes {
 #[derive(Debug, Default)]
 pub(super) struct NodeQueue {
     pub(super) partitions: Vec<QueueId>,
-    /// The partition at which the next drain starts (accumulator_24).
+    /// The partition at which the next drain starts (behaviour accumulator_24).
     pub(super) next: usize,
     /// The partition at which the next compressions start.
     pub(super) next_compressed: usize,
     /// The number of compression jobs in progress.
     pub(super) compression_jobs: usize,
     /// Whether the node's next request is its first one in a TV2 transaction. Each request with a new partition costs the broker a
-    /// request to the coordinator, so the first one collects as many partitions as possible (transactions_26).
+    /// request to the coordinator, so the first one collects as many partitions as possible (behaviour transactions_26).
     pub(super) awaits_first_request: bool,
     /// When batches were last available for the node, and when it last accepted requests.
     pub(super) ready_at: Option<Instant>,
@@ -91,7 +91,7 @@ impl Routes {
 }
 
 impl Sender {
-    /// Finds the leaders of partitions that have become active, or of all active partitions if the metadata has changed (field_12).
+    /// Finds the leaders of partitions that have become active, or of all active partitions if the metadata has changed (behaviour field_12).
     pub(super) fn route(&mut self, turn: &mut ProducerTurn<'_>) {
         let metadata = &turn.client.metadata;
         let changed =
@@ -119,7 +119,7 @@ impl Sender {
         if changed {
             for partition in self.routes.leaderless.iter().filter_map(|id| self.partitions.expected(*id)) {
                 // The request may create the topic. A partition stays active for a while after its last record, and must not bring a
-                // deleted topic back then (metadata_65).
+                // deleted topic back then (behaviour metadata_65).
                 if partition.has_pending_records()
                     && metadata.cluster().topic(&partition.queue.topic).is_none()
                 {
@@ -134,7 +134,7 @@ impl Sender {
     }
 
     /// Fails the records for partitions that no longer exist because their topic was recreated, because waiting cannot help them
-    /// (metadata_72).
+    /// (behaviour metadata_72).
     ///
     /// With the same id, a missing partition means outdated metadata, because a topic never loses partitions. A batch in flight fails only
     /// after its attempt has ended, because the former topic may still acknowledge it.
@@ -238,7 +238,7 @@ impl Sender {
     /// Checks whether an unresponsive broker responds again. It gets no new batches. If a request is still in flight, its response serves as
     /// the test. Otherwise we open a new connection, because the broker's host may have forgotten the old one.
     ///
-    /// With acks=0 the connection stays: its socket may still have batches, which those on a new one would overtake (unhealthy_62).
+    /// With acks=0 the connection stays: its socket may still have batches, which those on a new one would overtake (behaviour unhealthy_62).
     pub(super) fn probe(&mut self, node: NodeId, network: &mut NetworkClient, now: Instant) {
         let mut requests = self.in_flight.values().filter(|request| request.node == node);
         let is_unused = self.settings.acks != Acks::None && requests.all(|request| request.batches == 0);
@@ -271,7 +271,7 @@ pub(super) struct UnavailablePartitions {
 }
 
 impl Sender {
-    /// Limits the memory of the partitions whose leader is unresponsive or missing, so that the others keep their rate (unhealthy_37).
+    /// Limits the memory of the partitions whose leader is unresponsive or missing, so that the others keep their rate (behaviour unhealthy_37).
     pub(super) fn limit_unavailable_memory(&mut self, network: &NetworkClient) {
         if !network.has_unresponsive_node()
             && self.routes.leaderless.is_empty()
@@ -331,7 +331,8 @@ impl PartitionerLoad {
 
 /// The queue length of each partition, for the partitioner (KIP-794, `RecordAccumulator.updatePartitionLoadStats`).
 impl Sender {
-    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are unresponsive or accept no requests (unhealthy_38).
+    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are unresponsive or accept no requests (behaviour
+    /// unhealthy_38).
     pub(super) fn update_load(&mut self, network: &NetworkClient, now: Instant) {
         let has_unresponsive_node = network.has_unresponsive_node();
         let nothing_to_do = !has_unresponsive_node && (!self.load.is_adaptive || self.active.is_empty());

@@ -26,7 +26,7 @@ impl Sender {
             if has_timed_out {
                 self.time_out_records(id, state);
             } else if handling == RecordHandling::Discard {
-                // With TV2, a leader refuses batches in flight after the end, because their epoch is old (transactions_24).
+                // With TV2, a leader refuses batches in flight after the end, because their epoch is old (behaviour transactions_24).
                 self.fail_in_flight(id, &ProduceError::TransactionAborted, state.settings.is_v2, state);
                 self.fail_queued(id, &ProduceError::TransactionAborted, state);
             } else {
@@ -60,7 +60,7 @@ impl Sender {
         }
     }
 
-    /// Below TV2, holds the batches of a partition until the coordinator has added it (transactions_04).
+    /// Below TV2, holds the batches of a partition until the coordinator has added it (behaviour transactions_04).
     fn check_addition(&mut self, id: QueueId, state: &mut ProducerState, now: Instant) {
         let Some(partition) = self.partitions.expected_mut(id) else { return };
         partition.awaits_addition = !state.settings.is_v2 && !state.transaction.partitions.contains(&id);

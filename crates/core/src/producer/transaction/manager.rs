@@ -26,7 +26,7 @@ type ProducerTurn<'a> = Turn<'a, ProducerState>;
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
 
 /// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the coordinator mistakes a delayed copy for
-/// a newer producer, and fences this one. A copy that arrives within the pause does no harm (transactions_20).
+/// a newer producer, and fences this one. A copy that arrives within the pause does no harm (behaviour transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 
 /// The failures since the last successful request.

@@ -205,7 +205,8 @@ impl TxnRequest {
         })
     }
 
-    /// Whether this error counts only after a lookup has confirmed that its broker is still the coordinator (transaction_errors_09).
+    /// Whether this error counts only after a lookup has confirmed that its broker is still the coordinator (behaviour
+    /// transaction_errors_09).
     ///
     /// With TV2, the leaders add the partitions to the transaction, so EndTxn is its first request to the coordinator. That can reach a
     /// broker that was replaced and does not know it yet. Such a broker cannot write, but it returns these errors from its memory, where
@@ -366,7 +367,7 @@ impl TxnResponse {
         Self::of_partitions(results, sent.len())
     }
 
-    /// Returns the most severe error. A response that lacks a partition is no success.
+    /// Returns the most severe error. A response that lacks a partition is not a success.
     fn of_partitions<'a>(
         results: impl Iterator<Item = (&'a str, i32, ErrorCode)> + Clone,
         expected: usize,
@@ -415,12 +416,12 @@ pub struct TransactionOffsets {
     pub offsets: Vec<ConsumedOffset>,
     /// The driver calls this when the transaction is committed, before the application gets the result.
     pub on_commit: CommitCallback,
-    /// The metadata of the consumer. It shows if a topic is created again while its offsets wait.
+    /// The metadata of the consumer. It shows if a topic is recreated while its offsets wait.
     pub consumer_metadata: Option<MetadataHandle>,
 }
 
 impl TransactionOffsets {
-    /// The failure for an offset of a topic that was deleted and created again (transactions_81).
+    /// The failure for an offset of a topic that was deleted and recreated (behaviour transactions_81).
     ///
     /// Without TV2, and on older brokers, the request has only the topic's name. The offset would skip records of the new topic.
     pub(crate) fn recreation_failure(&self) -> Option<TransactionFailure> {

@@ -102,7 +102,7 @@ pub(super) struct TransactionCalls {
 }
 
 impl TransactionCalls {
-    /// Refuses other calls while the application does not know the result of a commit or an abort (transactions_09).
+    /// Refuses other calls while the application does not know the result of a commit or an abort (behaviour transactions_09).
     fn check_no_end_is_unfinished(&self, call: &'static str) -> Result<(), TransactionError> {
         // A timeout ends only the application's wait, while the driver keeps committing. If we accepted an abort now, the application would
         // believe that its records are gone, and send them again, although the coordinator may have committed them. So it has to repeat the
@@ -218,7 +218,7 @@ impl TransactionCalls {
         use TransactionPhase::{AbortableError, Committing, InTransaction, Preparing};
         match self.phase {
             InTransaction | Preparing => self.finish(AbortableError(failure)),
-            // A commit returns only when all its records have their results (transactions_05).
+            // A commit returns only when all its records have their results (behaviour transactions_05).
             Committing => {
                 self.phase = AbortableError(failure);
                 if self.is_abandoned {

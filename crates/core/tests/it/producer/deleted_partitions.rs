@@ -1,4 +1,4 @@
-//! A topic is deleted and created again with fewer partitions, while records wait for the others.
+//! A topic is deleted and recreated with fewer partitions, while records wait for the others.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ fn deleted(partition: i32) -> ProduceError {
     ProduceError::PartitionDeleted { topic: "t".into(), partition, count: 1 }
 }
 
-/// Returns the cluster as it would be if the topic were created again with one partition.
+/// Returns the cluster as it would be if the topic were recreated with one partition.
 fn with_smaller_topic(test: &Test) -> FakeCluster {
     let mut cluster = test.harness.peer.cluster.clone();
     cluster.create("t", &[1]);

@@ -181,7 +181,7 @@ fn accumulator_61_timeout_shrinks_only_later_batches() {
     assert!(sizes[2..].iter().all(|size| *size <= 30_000), "{sizes:?}");
 }
 
-/// All records that fail get the advice, also those that have only waited behind the large batch, and expire some time after it.
+/// All records that fail get the advice, including those that have only waited behind the large batch, and expire some time after it.
 #[test]
 fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
     let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(31), ..config() }, 1, &[1]);

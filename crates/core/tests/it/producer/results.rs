@@ -1,4 +1,4 @@
-//! The result of a record needs a broker's word about its batch, also if the broker has forgotten the producer.
+//! The result of a record needs a broker's word about its batch, even if the broker has forgotten the producer.
 
 use milena_core::config::{Compatibility, ProducerConfig};
 use milena_core::metadata::RefreshReason;

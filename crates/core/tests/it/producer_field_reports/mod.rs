@@ -59,7 +59,7 @@ fn field_10_recreated_topic_gets_new_sequences() {
         let delivery = test.send(0, &n.to_string());
         test.outcome(delivery).expect("written to the old topic");
     }
-    // The topic is deleted and created again, with another id and epochs starting at 0.
+    // The topic is deleted and recreated, with another id and epochs starting at 0.
     test.harness.peer.cluster.create("t", &[1, 1]);
     let sent: Vec<_> = ["a", "b", "c"].iter().map(|value| test.send_now(0, value)).collect();
     for outcome in test.outcomes(sent) {
@@ -91,7 +91,7 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     };
     test.logs.borrow_mut().faults.push_back(Fault::ResponseFrame(Box::new(moved)));
     test.harness.peer.latency = ms(5);
-    // The topic is created again, with epochs starting at 0. The client notices it between the request to the old leader and the response.
+    // The topic is recreated, with epochs starting at 0. The client notices it between the request to the old leader and the response.
     test.harness.peer.cluster.create("t", &[1]);
     test.shared.metadata().request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
     // The second response confirms the new id (metadata_64).

@@ -270,7 +270,7 @@ fn transactions_14_offsets_have_membership_and_leader_epoch() {
     assert_eq!(test.take_requests(), "TxnOffsetCommit 6, EndTxn 5");
 }
 
-/// The topic `t` now has another id than the one from which the records were read.
+/// The topic `t` now has a different id than the one from which the records were read.
 #[test]
 fn transactions_81_offset_of_a_former_topic_is_not_sent() {
     let mut test = TransactionTest::ready(1);

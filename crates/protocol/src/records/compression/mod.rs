@@ -44,7 +44,7 @@ impl Compression {
                 Err(RecordsError::Level { codec: self, level, min: *levels.start(), max: *levels.end() })
             }
             Some(_) => Ok(Some(level)),
-            // A level for a codec without levels is ignored, like in Kafka.
+            // A level for a codec without levels is ignored, as in Kafka.
             None => Ok(None),
         }
     }
@@ -68,7 +68,7 @@ impl FromStr for Compression {
 
 /// Compresses `input` and appends the result to `out`. [`Compression::levels`] has the valid levels.
 ///
-/// Each thread keeps the tables of its codecs for the next call. They take some hundred kilobytes, and a few megabytes with the highest
+/// Each thread keeps the tables of its codecs for the next call. They take a few hundred kilobytes, and a few megabytes with the highest
 /// zstd levels.
 ///
 /// # Errors

@@ -173,7 +173,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         self.base_consumer().commit_with(mode, |_| Ok(offsets.collect()))
     }
 
-    /// Commits the stored offsets. It is no error if there are none.
+    /// Commits the stored offsets. It is not an error if there are none.
     fn commit_consumer_state(&self, mode: CommitMode) -> KafkaResult<()> {
         let consumer = self.base_consumer();
         consumer.commit_with(mode, |assignment| consumer.core.stored_offsets(assignment))
@@ -323,7 +323,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         self.client().fetch_group_list(group, timeout)
     }
 
-    /// Stops returning the records of partitions until they are resumed, also after a rebalance.
+    /// Stops returning the records of partitions until they are resumed, even after a rebalance.
     fn pause(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
         if self.client().is_forked() {
             return Err(KafkaError::PauseResume(RDKafkaErrorCode::Fatal.description()));

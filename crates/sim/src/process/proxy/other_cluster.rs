@@ -1,4 +1,4 @@
-//! Imitates another cluster at the address of a broker (metadata_61).
+//! Imitates another cluster at the address of a broker (behaviour metadata_61).
 //!
 //! The connection leads to a broker of the run's cluster, and these functions change what identifies it: the cluster id, and the addresses
 //! of its brokers. Like a real cluster with a topic of the same name, it would accept the client's records.

@@ -1,7 +1,7 @@
 //! [`StaleMetadata`]: answers a few Metadata requests in a row as the cluster did long ago.
 //!
 //! A broker that lags behind gives such answers too. But the client soon asks another broker, so in the simulated cluster it rarely gets
-//! two of them in a row, and hardly ever from before a topic was created again.
+//! two of them in a row, and hardly ever from before a topic was recreated.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::rng::SimRng;
 
-/// The longest series of old responses. A client believes five in a row (metadata_64).
+/// The longest series of old responses. A client believes five in a row (behaviour metadata_64).
 const SERIES_MAX: u64 = 3;
 
 /// The longest series of up-to-date responses. The client needs some in a row to accept a change, and only then can an old one undo it.

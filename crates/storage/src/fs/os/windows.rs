@@ -15,7 +15,7 @@ const IN_USE: [i32; 2] = [5, 32];
 const RENAME_RETRIES: u32 = 100;
 const RENAME_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A file inherits the rights of its directory.
+/// A file inherits the permissions of its directory.
 pub(crate) fn restrict_to_owner(_options: &mut OpenOptions, _path: &Path) {}
 
 /// Waits while a sync or a virus scanner keeps a file open. An error would mark the whole log directory as failed.

@@ -325,7 +325,7 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
         let rebalance = if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
         renew_session(context, group_id, (id, member), rebalance);
     }
-    // As in Kafka, assignments without a member record expire like members. Otherwise they would hold their partitions for ever.
+    // As in Kafka, assignments without a member record expire like members. Otherwise they would hold their partitions forever.
     let unknown = ConsumerMember { classic_member_metadata: None, ..Default::default() };
     for id in group.orphans() {
         renew_session(context, group_id, (id, &unknown), RebalanceTimeout::Stop);

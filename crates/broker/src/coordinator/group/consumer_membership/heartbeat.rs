@@ -203,8 +203,8 @@ fn reconcile(
 /// The shortest time before changes of the cluster cause another resolution.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Starts to resolve the group's patterns if one is new, the last result is too old, or an ACL has changed. As in Kafka, the rights of the
-/// member whose heartbeat starts it count for the whole group.
+/// Starts to resolve the group's patterns if one is new, the last result is too old, or an ACL has changed. As in Kafka, the permissions of
+/// the member whose heartbeat starts it count for the whole group.
 pub(super) fn refresh_patterns(
     context: &mut GroupContext<'_>,
     draft: &GroupDraft<'_>,

@@ -188,7 +188,7 @@ async fn coordinator_42_groups_are_refused_while_they_load() {
     assert_eq!(fetched(&broker.call(7, &fetch).await), 7);
 }
 
-/// An earlier version wrote the offset. Then the topic is deleted and created again while the group has no
+/// An earlier version wrote the offset. Then the topic is deleted and recreated while the group has no
 /// coordinator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {

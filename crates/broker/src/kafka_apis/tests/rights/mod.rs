@@ -1,7 +1,7 @@
 //! Requests of clients with different principals, without sockets and logins.
 //!
-//! - `table`: the rights that each API needs.
-//! - `visibility`: what a client with some rights can see and change.
+//! - `table`: the permissions that each API needs.
+//! - `visibility`: what a client with some permissions can see and change.
 //! - `acls`, `quotas`: the APIs that change ACLs and quotas, and throttling.
 
 mod acls;

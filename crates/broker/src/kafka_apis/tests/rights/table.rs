@@ -1,4 +1,4 @@
-//! The rights that each API needs, in all of its versions. Kafka: `AuthorizerIntegrationTest`.
+//! The permissions that each API needs, in all of its versions. Kafka: `AuthorizerIntegrationTest`.
 
 use std::collections::BTreeSet;
 use std::ops::RangeBounds;

@@ -1,4 +1,4 @@
-//! What a client with some rights can see and change.
+//! What a client with some permissions can see and change.
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! The assignors decide which member reads which partition. These are the four assignors of the classic protocol.
 //!
 //! They return exactly the same assignments as Kafka's. Otherwise partitions would move when the group leader changes from a Java client to
-//! this one. The exceptions are rare groups in which Kafka's sticky assignors never terminate, rebalance for ever, or return to an
+//! this one. The exceptions are rare groups in which Kafka's sticky assignors never terminate, rebalance forever, or return to an
 //! unbalanced assignment.
 //!
 //! Start with [`Assignor`]. `sticky` is for members with the same topics, and `sticky_general` for all other groups.

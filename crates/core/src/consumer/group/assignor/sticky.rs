@@ -53,8 +53,8 @@ impl StickyAssignment {
 ///
 /// Each rebalance starts by taking from members the partitions without a replica in their rack, although the balance may need them there.
 /// Such a member looks empty, and gets the free partitions that were meant for another one. When its distant partitions return to it, the
-/// balance needs another revocation. With Kafka's assignor, that can repeat for ever (consumer_90). So we compute the following rebalances
-/// in advance, and ignore the racks if those would not end.
+/// balance needs another revocation. With Kafka's assignor, that can repeat forever (behaviour consumer_90). So we compute the following
+/// rebalances in advance, and ignore the racks if those would not end.
 pub(super) fn assign_cooperatively(
     members: &[GroupMember],
     topics: &AssignableTopics,

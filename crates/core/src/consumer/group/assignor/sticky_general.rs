@@ -172,9 +172,9 @@ impl<'a> Balancer<'a> {
 
     /// Moves these partitions until no movement improves the balance.
     ///
-    /// The loop terminates (consumer_90), because each move to a member with at least two fewer partitions lowers the sum of the squares of
-    /// all sizes. Only a substitute from [`PartitionMovements`] can come from a smaller member, and the number of such detours is limited.
-    /// Kafka's assignor has no limit, and can move two partitions back and forth for ever.
+    /// The loop terminates (behaviour consumer_90), because each move to a member with at least two fewer partitions lowers the sum of the
+    /// squares of all sizes. Only a substitute from [`PartitionMovements`] can come from a smaller member, and the number of such detours
+    /// is limited. Kafka's assignor has no limit, and can move two partitions back and forth forever.
     fn balance(
         &mut self,
         partitions: &[TopicPartition],
