@@ -83,16 +83,20 @@ impl BrokerContext {
                 count(metadata, |partition| partition.leader == id),
                 "Partitions that this broker leads.",
             )
-            .gauge("UnderReplicatedPartitions", lagging, "Led partitions with a replica that is not in sync.")
+            .gauge(
+                "UnderReplicatedPartitions",
+                lagging,
+                "Partitions that this broker leads, with a replica that is not in sync.",
+            )
             .gauge(
                 "UnderMinIsrPartitionCount",
                 with_isr(Ordering::Less),
-                "Led partitions with fewer than min.insync.replicas in sync.",
+                "Partitions that this broker leads, with fewer than min.insync.replicas in sync.",
             )
             .gauge(
                 "AtMinIsrPartitionCount",
                 with_isr(Ordering::Equal),
-                "Led partitions with exactly min.insync.replicas in sync.",
+                "Partitions that this broker leads, with exactly min.insync.replicas in sync.",
             )
             .gauge("OfflineReplicaCount", offline, "Replicas on a failed disk.");
     }

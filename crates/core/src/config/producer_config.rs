@@ -130,7 +130,7 @@ settings! {
     "transaction.timeout.ms" transaction_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// Whether transactions are part of an external two-phase commit (KIP-939). They then have no timeout.
     "transaction.two.phase.commit.enable" two_phase_commit: bool = false, BOOLEAN;
-    /// How long a batch waits for more records until it is full.
+    /// How long a batch that is not full waits for more records.
     "linger.ms" linger: Duration = Duration::from_millis(5), millis(0..);
     /// The size at which a batch is sent without waiting for linger.ms. With idempotence, it may grow further while its broker
     /// is busy.
@@ -148,7 +148,7 @@ settings! {
     "retries" retries: u32 = INT_MAX as u32, int(0..=INT_MAX);
     /// The compression of batches: `none`, `gzip`, `snappy`, `lz4` or `zstd`.
     "compression.type" compression: Compression = Compression::None, COMPRESSION;
-    /// The level of gzip: 1 to 9, or -1 for level 5. Java has level 6 then, which needs much more time for slightly smaller batches.
+    /// The level of gzip: 1 to 9, or -1 for level 5. Java's default is level 6, which takes much more time for slightly smaller batches.
     "compression.gzip.level" compression_gzip_level: Option<i32> = None, Optional(levels(Compression::Gzip), &["-1"]);
     /// The level of lz4: 1 to 17.
     "compression.lz4.level" compression_lz4_level: Option<i32> = None, Optional(levels(Compression::Lz4), &[]);

@@ -59,7 +59,7 @@ settings! {
     /// The maximum bytes of unread records from one broker. A first batch that is larger is still returned.
     "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, int(0..=INT_MAX);
     /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned. Without it, a partition
-    /// gets 1 MiB, and more on a distant link. In both cases, fetches shrink on a narrow link and after a lost connection.
+    /// gets 1 MiB, and more on a distant link. In both cases, fetches shrink on a slow link and after a lost connection.
     "max.partition.fetch.bytes" max_partition_fetch_bytes: Option<i32> = None, Optional(int(0..=INT_MAX), &[]);
     /// The maximum number of records that one poll returns. It does not limit fetches.
     "max.poll.records" max_poll_records: i64 = 500, int(1..=INT_MAX);
@@ -70,7 +70,7 @@ settings! {
     "client.rack" rack: String = String::new(), TEXT;
     /// How long a broker may delay the response to a fetch.
     "fetch.max.wait.ms" fetch_max_wait: Duration = Duration::from_millis(500), millis(0..);
-    /// The timeout for requests of partitions and offsets.
+    /// The timeout of calls that look up partitions or offsets.
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// Which transactional records the consumer returns: `read_uncommitted` or `read_committed`.
     "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, ISOLATION_LEVEL;

@@ -122,9 +122,9 @@ const NETWORK: &[MetricRow] = rows! {
     LoginRenewals "reauthentication-latency" [Avg Max] "Milliseconds to renew a SASL session."
     FailedLoginRenewals "failed-reauthentication" [Rate Total] "Refused renewals of SASL sessions."
     Frames "network-io" [Rate Total] "Requests and responses."
-    Turns "select" [CountRate Count] "Turns of the client's thread."
-    IoTime "io-time-ns" [Avg Total] "Nanoseconds in which the client's thread has worked, by turn."
-    IoWaitTime "io-wait-time-ns" [Avg Total] "Nanoseconds in which the client's thread has waited, by turn."
+    Turns "select" [CountRate Count] "Iterations of the client's event loop."
+    IoTime "io-time-ns" [Avg Total] "Nanoseconds that an iteration of the event loop spends working."
+    IoWaitTime "io-wait-time-ns" [Avg Total] "Nanoseconds that an iteration of the event loop spends waiting."
     IoTime "io-ratio" [Ratio] "The share of time in which the client's thread works."
     IoTime "io-wait-ratio" [RestRatio] "The share of time in which the client's thread waits."
 };
@@ -183,7 +183,7 @@ const CONSUMER: &[MetricRow] = rows! {
     Polls "last-poll-seconds-ago" [Age] "Seconds since the last poll; 0 during a poll."
     TimeBetweenPolls "time-between-poll" [Avg Max] "Milliseconds from the start of a poll to the start of the next."
     PollIdleRatio "poll-idle-ratio" [Avg] "The share of time that the application spends in polls."
-    Turns "time-between-network-thread-poll" [Avg Max] "Milliseconds between two turns of the client's thread."
+    Turns "time-between-network-thread-poll" [Avg Max] "Milliseconds between two iterations of the event loop."
     UnsentRequests "unsent-requests-queue-size" [Last] "Requests that wait for their broker or for a retry."
     UnsentTime "unsent-requests-queue-time" [Avg Max] "Milliseconds for which a request has waited for its broker."
 };

@@ -138,7 +138,7 @@ impl ClientMetrics {
         metrics.push(Metric {
             group: "app-info",
             name: "version".into(),
-            help: "Always 1. The label has the version of the client.",
+            help: "Always 1. The client's version is in a label.",
             kind: MetricKind::Gauge,
             labels: self.labels.with("version", env!("CARGO_PKG_VERSION")),
             value: 1.0,
