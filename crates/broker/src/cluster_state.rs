@@ -89,7 +89,7 @@ pub struct PartitionRegistration {
     /// Increases with each decision of the controller about the partition, even if only the ISR shrinks: brokers ignore a LeaderAndIsr
     /// without a higher epoch.
     pub leader_epoch: i32,
-    /// Increases with each change, also with those that the leader requests (Kafka: `partitionEpoch`, `zkVersion`).
+    /// Increases with each change, including those that the leader requests (Kafka: `partitionEpoch`, `zkVersion`).
     #[serde(default)]
     pub partition_epoch: i32,
     /// The replicas that a reassignment adds; a subset of `replicas`.

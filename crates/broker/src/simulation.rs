@@ -48,7 +48,8 @@ use crate::{BrokerConfig, BrokerError};
 /// How long a controlled shutdown waits for the responses to requests that were already read.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The names of a broker's own settings. Then those of a log, each with the name of its default in the broker.
+/// Returns the names of the broker's own settings, followed by the log settings, each with the name of the broker setting that holds its
+/// default.
 #[must_use]
 pub fn setting_names() -> (Vec<&'static str>, Vec<(&'static str, &'static str)>) {
     let of_logs = LogConfig::rows().into_iter().map(|row| (row.name, row.broker_name));

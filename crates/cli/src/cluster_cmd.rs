@@ -135,7 +135,7 @@ async fn wait_for_port(dir: &Path) -> anyhow::Result<Option<ControlClient>> {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 bail!("only the user who started the cluster on {} can control it: {error}", dir.display())
             }
-            // The file is not written yet, or is that of a killed cluster.
+            // The file is not written yet, or was left by a killed cluster.
             Err(_) if Instant::now() >= deadline => return Ok(None),
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }

@@ -155,7 +155,7 @@ impl SettingsFile {
         self.settings.iter().any(|(setting, _)| setting.is_secure_protocol())
     }
 
-    /// Warns if the command takes an id from the file. The file may be that of a running service.
+    /// Warns if the command takes an id from the file. The file may belong to a running service.
     pub(crate) fn warn_of_shared_id(&self, key: &str, id: &str, effect: &str) {
         if self.settings.iter().any(|(setting, _)| setting.key == key && setting.value == id) {
             say(&format!("using {key}={id} of -F: {effect}"));

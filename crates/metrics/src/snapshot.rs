@@ -90,7 +90,8 @@ pub(crate) fn identifier(text: &str) -> String {
 }
 
 impl Metrics {
-    /// Returns the value of the first metric with this name. That of a whole client comes before those of its topics and brokers.
+    /// Returns the value of the first metric with this name. A metric of the whole client comes before the metrics of its topics and
+    /// brokers.
     pub fn get(&self, name: &str) -> Option<f64> {
         self.get_with(name, &[])
     }

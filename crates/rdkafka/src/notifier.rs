@@ -129,7 +129,7 @@ impl Wake for ThreadWaker {
     }
 }
 
-/// Runs a future on this thread, also inside an async runtime. Returns None after the deadline.
+/// Runs a future on this thread, even inside an async runtime. Returns None after the deadline.
 pub(crate) fn block_on<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
     thread_local!(static WAKER: Arc<ThreadWaker> = ThreadWaker::new());
     let thread = WAKER.try_with(Arc::clone).unwrap_or_else(|_| ThreadWaker::new());

@@ -11,7 +11,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The registry is down or slow, or the response is not that of a registry. The record is not at fault.
+    /// The registry is down or slow, or the response does not come from a registry. The record is not at fault.
     Unavailable,
     /// The registry has refused the credentials, or TLS has failed. The record is not at fault.
     Denied,
@@ -57,7 +57,7 @@ impl Error {
         Self(Box::new(Details { kind, text, path: String::new(), is_foreign_response: false }))
     }
 
-    /// The error of a response that is not that of a registry. It comes from a proxy, a wrong URL, or a path that the registry lacks.
+    /// The error of a response that does not come from a registry. It comes from a proxy, a wrong URL, or a path that the registry lacks.
     pub(crate) fn foreign_response(text: impl Display) -> Self {
         let mut error = Self::new(ErrorKind::Unavailable, text);
         error.0.is_foreign_response = true;

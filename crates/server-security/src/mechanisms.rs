@@ -27,7 +27,7 @@ const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 
 /// What a step of a login reads from the broker.
 pub struct LoginContext<'a> {
-    /// For the end of a session.
+    /// The current time, from which the expiry of a session is computed.
     pub now: Instant,
     /// Milliseconds since the Unix epoch, for the claims of a token.
     pub now_ms: i64,

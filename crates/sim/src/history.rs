@@ -237,7 +237,7 @@ pub struct History {
     pub archive: Archive,
     /// The settings and faults of the cluster that decide what it promises.
     pub cluster: ClusterHistory,
-    /// All records that programs have passed to their producers, also in transactions.
+    /// All records that programs have passed to their producers, including those in transactions.
     pub sent: BTreeMap<RecordId, Sent>,
     /// All records that consumers have received, in the order of reading.
     pub read: Vec<Read>,

@@ -64,7 +64,7 @@ impl Authorizer {
     }
 }
 
-/// What a client may do. Each check uses the current ACLs, also in a request that has waited.
+/// What a client may do. Each check uses the current ACLs, even in a request that has waited.
 #[derive(Debug, Clone)]
 pub(crate) struct Rights(Option<RestrictedClient>);
 

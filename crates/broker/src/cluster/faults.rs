@@ -23,7 +23,7 @@ pub(super) const PAUSED: &str = "pause";
 ///
 /// A fault belongs to the broker's id, not to its process: after a kill and a restart, the broker still has it.
 impl EmbeddedCluster {
-    /// Cuts a broker off from everything: all packets to and from it are lost, also its heartbeats. The cluster replaces it when its
+    /// Cuts a broker off from everything: all packets to and from it are lost, including its heartbeats. The cluster replaces it when its
     /// session times out. The broker continues to run, and learns of that when the fault ends, like a broker behind a switch that was off.
     ///
     /// - Existing connections become silent in both directions, without FIN or RST, even if the broker closes its end. Data that is sent to

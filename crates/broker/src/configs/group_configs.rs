@@ -1,5 +1,5 @@
-//! The settings of groups: [`GroupConfig`], those of the broker, and [`GroupConfigs`], with the overrides of individual
-//! groups (Kafka: `GroupCoordinatorConfig`, `GroupConfigManager`).
+//! The settings of groups. [`GroupConfig`] has the broker's defaults, and [`GroupConfigs`] adds the overrides of individual groups (Kafka:
+//! `GroupCoordinatorConfig`, `GroupConfigManager`).
 
 use std::time::Duration;
 
@@ -134,7 +134,7 @@ pub struct BoundedTime {
 }
 
 impl BoundedTime {
-    /// The same time for all groups.
+    /// Creates limits that give all groups the same value.
     #[must_use]
     pub fn fixed(value: Duration) -> Self {
         Self { value, min: value, max: value }

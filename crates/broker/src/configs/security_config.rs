@@ -61,7 +61,7 @@ pub struct SecurityConfig {
     /// By listener name in capitals and setting. Settings for all listeners have no listener name, and sort first.
     settings: BTreeMap<(Option<String>, String), Secret>,
     pub(crate) inter_broker_mechanism: Option<Mechanism>,
-    /// The same for all brokers of a cluster. It never leaves the process.
+    /// A secret that all brokers of a cluster share. It never leaves the process.
     pub(crate) cluster_secret: SecretBytes,
 }
 

@@ -1,4 +1,4 @@
-//! The settings of share groups: [`ShareConfig`], those of the broker, and [`ShareGroupSettings`], those of one group.
+//! The settings of share groups. [`ShareConfig`] has the broker's defaults, and [`ShareGroupSettings`] has the values for one group.
 //!
 //! Kafka: `ShareGroupConfig`, `ShareCoordinatorConfig`.
 

@@ -28,7 +28,7 @@ pub(crate) struct TopicOutcomes {
 #[derive(Debug)]
 pub(crate) struct ControlRequestHandler {
     fence: Mutex<ControlFence>,
-    /// For the next registration. Locked after `fence`.
+    /// The logs to report as intact in the next registration. Locked after `fence`.
     intact_logs: Mutex<IntactLogs>,
     node_id: i32,
     registry: Arc<ClusterRegistry>,

@@ -91,7 +91,7 @@ impl Intercept {
         self
     }
 
-    /// Selects only requests that name this topic. The action applies to the whole request, also to its other topics.
+    /// Selects only requests that name this topic. The action applies to the whole request, including its other topics.
     ///
     /// For Produce, Fetch, ListOffsets, Metadata, OffsetCommit and TxnOffsetCommit. A fetch in a session names only the partitions whose
     /// position has changed.
@@ -373,7 +373,7 @@ impl Intercepts {
         let mine = entries.values().filter(|entry| entry.intercept.broker.is_none_or(|id| id == broker));
         let words = |ActiveIntercept { what, intercept, .. }: &ActiveIntercept| match intercept.times {
             None => Some(what.clone()),
-            // It has no further effect.
+            // The intercept has used up its number of matches.
             Some(0) => None,
             Some(left) => Some(format!("{what} ({left} more)")),
         };

@@ -50,7 +50,7 @@ async fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> 
 
 fn parse_entity(entry: &EntryData) -> Result<ClientQuotaEntity, String> {
     let parts = entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.clone()));
-    // As in Kafka, the last part of a type counts.
+    // As in Kafka, if an entity has several parts of the same type, the last one wins.
     let mut entity = QuotaEntityType::collect(BTreeMap::from_iter(parts).into_iter())?;
     if entity.is_empty() || entity.values().flatten().any(String::is_empty) {
         return Err("The entity or one of its names is empty: use a null name for the default.".to_owned());

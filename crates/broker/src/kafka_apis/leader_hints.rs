@@ -50,7 +50,7 @@ impl<'a> LeaderHints<'a> {
         };
         let hosted = broker.replica_manager.partition(&topic, partition);
         let (id, epoch) = hosted.ok().map(|partition| partition.leader()).or_else(cached)?;
-        // Use the listener that the request arrived on. The leader may not have it.
+        // Use the listener that the request arrived on. The leader might not have a listener with that name.
         let leader = snapshot.broker(id).filter(|_| id != NO_LEADER);
         self.endpoints.extend(leader.and_then(|leader| {
             let endpoint = leader.endpoint(&self.context.session.listener)?;

@@ -71,7 +71,7 @@ async fn auto_create(
     let missing: BTreeSet<&str> = {
         let snapshot = context.broker.metadata_cache.load();
         let names = topics.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|t| t.name.as_deref());
-        // Skip other internal topics: clients may not use them, so do not let the request wait for their creation.
+        // Skip other internal topics: clients are not allowed to use them, so do not let the request wait for their creation.
         let is_served = |name: &str| name == OFFSETS_TOPIC || !is_internal_topic(name);
         let creatable = |name: &&str| {
             snapshot.topic(name).is_none()

@@ -30,7 +30,7 @@ const TOPIC_ID_VERSION: i16 = 10;
 /// A topic, with the partitions whose offsets the client requests.
 #[derive(Clone)]
 struct RequestedTopic {
-    /// The topic's name; an error for an unknown topic id, or if the client may not see the topic.
+    /// The topic's name; an error for an unknown topic id, or if the client is not allowed to see the topic.
     topic: Result<String, ErrorCode>,
     /// The name in the request. Empty if the client uses topic ids.
     name: String,

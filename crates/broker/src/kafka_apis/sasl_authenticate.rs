@@ -1,4 +1,4 @@
-//! SaslAuthenticate (key 36), versions 0 to 2, outside of a login. `network::login` answers those of a login.
+//! SaslAuthenticate (key 36), versions 0 to 2, outside of a login. `network::login` handles this request during a login.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};

@@ -97,7 +97,7 @@ impl ConnectionQuotas {
         }
     }
 
-    /// Returns the number of open connections, and that of all connections since the start.
+    /// Returns the number of open connections, and the total number of connections since the start.
     pub(super) fn counts(&self) -> (usize, u64) {
         let connections = self.connections.lock();
         (connections.by_number.len(), connections.last_number)
@@ -172,7 +172,7 @@ impl Connections {
     /// Closes the connection that has been idle longest. Returns its address and idle time.
     fn evict_idle(&mut self) -> Option<(SocketAddr, Duration)> {
         loop {
-            // Evict unauthenticated connections first, or they could displace all authenticated ones.
+            // Evict unauthenticated connections first, because otherwise they could displace all authenticated ones.
             let is_unauthenticated =
                 |connection: &TrackedConnection| connection.activity.is_logging_in.load(Ordering::Relaxed);
             let has_unauthenticated = self.by_number.values().any(is_unauthenticated);

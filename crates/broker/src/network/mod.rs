@@ -101,7 +101,7 @@ pub(crate) struct ListenerContext {
     quotas: Arc<ConnectionQuotas>,
     security: SharedListenerSecurity,
     pending_logins: PendingLogins,
-    /// For the SCRAM users and the dynamic limits.
+    /// The source of the SCRAM users and of the dynamic limits.
     configs: SharedConfigs,
     clock: Clock,
     gate: TaskGate,

@@ -202,7 +202,7 @@ impl FetchSessionCache {
         if session.client != client {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
-        // The client may not send the next request of a session before it got the response to the previous one.
+        // The client must not send the next request of a session before it has received the response to the previous one.
         let partitions = session.partitions.take().ok_or(ErrorCode::INVALID_FETCH_SESSION_EPOCH)?;
         session.next_epoch = if session.next_epoch == i32::MAX { 1 } else { session.next_epoch + 1 };
         session.used_at = now;
@@ -444,7 +444,7 @@ impl CachedPartitions {
         }
     }
 
-    /// Whether the condition holds for the topic and the number of any partition, also of an idle one.
+    /// Whether the condition holds for the topic and the number of any partition, including idle ones.
     pub(crate) fn any(&self, condition: impl Fn(&TopicKey, i32) -> bool) -> bool {
         self.indexes.keys().any(|(topic, partition)| condition(topic, *partition))
     }

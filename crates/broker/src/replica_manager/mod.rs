@@ -418,7 +418,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Handles that brokers are no longer alive: appends do not wait for their replicas any more.
+    /// Handles the death of brokers: appends do not wait for their replicas any more.
     pub(crate) fn handle_broker_failures(&self, brokers: &[i32]) {
         let now = self.now();
         for partition in self.partitions() {

@@ -35,7 +35,7 @@ struct ByteBucket {
 }
 
 impl ByteBucket {
-    /// Returns the bytes that can be used now: at most those of one second.
+    /// Returns the bytes that can be used now: at most one second's worth.
     fn available(&mut self, rate: f64, now: Duration) -> usize {
         self.used = (self.used - rate * now.saturating_sub(self.used_at).as_secs_f64()).max(0.0);
         self.used_at = self.used_at.max(now);

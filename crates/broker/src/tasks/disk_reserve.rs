@@ -77,7 +77,8 @@ impl DiskReserve {
         }
     }
 
-    /// Waits until the reserve was freed for a write. The broker must then accept no records, or the next such write would fail.
+    /// Waits until the reserve was freed for a write. The broker must then accept no records, because otherwise the next such write would
+    /// fail.
     pub(crate) async fn wait_until_freed(&self) {
         self.freed.notified().await;
         // The reserve may have been allocated again.

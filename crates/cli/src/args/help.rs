@@ -10,7 +10,7 @@ const ROW_INDENT: &str = "  ";
 const CONTINUATION_INDENT: &str = "    ";
 const EXPLANATION_INDENT: &str = "        ";
 
-/// Lays out the text after the options, also for all subcommands.
+/// Lays out the text after the options, for this command and all its subcommands.
 pub(super) fn fit_examples(command: Command) -> Command {
     let command = match command.get_after_help().map(ToString::to_string) {
         Some(text) => command.after_help(text.split("\n\n").map(block).collect::<Vec<_>>().join("\n\n")),

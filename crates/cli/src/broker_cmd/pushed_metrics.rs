@@ -7,7 +7,7 @@ use milena::metadata::Uuid;
 use milena::metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_broker::ClientTelemetry;
 
-/// The memory for the metrics of all clients, and for those of one.
+/// The memory limits for the metrics of all clients together, and of a single client.
 const BYTES_MAX: usize = 32 << 20;
 const CLIENT_BYTES_MAX: usize = 4 << 20;
 /// The totals of a closed client stay for this time, so that one more scrape sees them.

@@ -146,7 +146,7 @@ impl BrokerSetup {
 }
 
 impl ListenerOptions {
-    /// Applies the options. A broker of a cluster gets the ports that are `further` after those of the first one.
+    /// Applies the options. In a cluster, this broker's ports are the first broker's plus `further`.
     fn apply(&self, config: &mut BrokerConfig, further: u16) {
         // Without `listeners`, only the first one is for clients, and it has its address already.
         let count = if self.has_listeners { config.listeners.len() } else { 1 };

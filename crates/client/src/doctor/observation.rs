@@ -170,7 +170,7 @@ pub(super) struct ClusterDetails {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TopicAccess {
     Missing,
-    /// The user may not even describe it.
+    /// The user is not even allowed to describe it.
     Denied,
     Visible {
         can_read: bool,

@@ -179,7 +179,7 @@ impl StepLog {
 /// A connection to one IP address. The first request opens it.
 pub(super) struct Probe<C> {
     network: NetworkClient,
-    /// It only jumps over backoffs.
+    /// The probe's own clock, which advances only to skip backoffs.
     now: LogicalTime,
     host: String,
     target: SocketAddr,

@@ -46,7 +46,7 @@ pub struct Report {
     pub cluster_id: Option<String>,
     /// The number of brokers in the metadata.
     pub brokers: usize,
-    /// The number of checked partitions. Brokers hide the topics that the user may not describe.
+    /// The number of checked partitions. Brokers hide the topics that the user is not allowed to describe.
     pub partitions: usize,
     /// The bootstrap addresses in their order, then the other advertised addresses.
     pub endpoints: Vec<Endpoint>,

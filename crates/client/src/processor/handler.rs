@@ -79,7 +79,7 @@ impl HandlerError {
     }
 }
 
-/// Whether the error, or one of its sources, is that of a client that has given up waiting for the brokers.
+/// Whether the error, or one of its sources, comes from a client that has given up waiting for the brokers.
 fn is_kafka_down(error: &(dyn StdError + 'static)) -> bool {
     std::iter::successors(Some(error), |&error| error.source())
         .filter_map(<dyn StdError>::downcast_ref::<Error>)

@@ -10,19 +10,19 @@ use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 /// A step of a processor that its handler cannot see.
 #[derive(Debug)]
 pub enum ProcessorEvent<'a> {
-    /// It has got a reader for the partition.
+    /// The processor has received a reader for the partition.
     Assigned(&'a TopicPartition),
     /// A reader has returned records. The observer may mark them, to recognize them in the handler.
     Polled(&'a mut ConsumerRecords),
     /// A write of the record's dead letter has ended, with or without success.
     Written(&'a ConsumerRecord, bool),
-    /// It has noticed the revocation.
+    /// The processor has noticed the revocation.
     Revoked(&'a TopicPartition),
-    /// It has noticed the loss, after the revocation.
+    /// The processor has noticed the loss, after the revocation.
     Lost(&'a TopicPartition),
-    /// Its run ends. This event repeats.
+    /// The processor is stopping. This event can occur several times.
     Stopping,
-    /// It drops the reader.
+    /// The processor drops the reader.
     Released(&'a TopicPartition),
 }
 

@@ -57,7 +57,7 @@ impl HandlerSpans {
 /// Ends its span when it is dropped.
 pub(super) struct HandlerSpan {
     context: Context,
-    /// The type and the text. Until the handler has returned, it is that of a dropped handler.
+    /// The type and the message of the error. Until the handler returns, it is preset to the error for a dropped handler.
     error: Option<(&'static str, String)>,
 }
 

@@ -196,7 +196,7 @@ impl TransactionalProducer {
 pub enum PreparedOutcome {
     /// The prepared transaction was the decided one, and is committed.
     Committed,
-    /// It was another one, and is aborted.
+    /// The prepared transaction was not the one that the program had decided to commit, so it is aborted.
     Aborted,
     /// The last transaction had ended before.
     NothingPrepared,

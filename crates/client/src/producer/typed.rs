@@ -119,7 +119,7 @@ impl<V, K> TypedProducer<V, K> {
         sent
     }
 
-    /// Like [`send`](Self::send), also with `key` instead of the record's key.
+    /// Like [`send`](Self::send), but with `key` instead of the record's key.
     ///
     /// # Errors
     /// The same as there.

@@ -313,7 +313,7 @@ impl ClientCore {
         }
     }
 
-    /// Takes the addresses of coordinators from a response to FindCoordinator, also from that of an admin call.
+    /// Takes the addresses of coordinators from any FindCoordinator response, even one for an admin call.
     fn add_coordinators(&mut self, response: &ClientResponse) {
         if response.api == ApiKey::FindCoordinator
             && let Ok(outcome) = &response.result

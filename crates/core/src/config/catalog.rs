@@ -8,9 +8,9 @@ use super::error::ConfigError;
 /// What the clients do with a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Support {
-    /// It has its effect.
+    /// The setting has its usual effect.
     Works,
-    /// It has no meaning here.
+    /// The setting is accepted, but has no effect in Milena.
     Accepted,
     /// A value other than the default is an error.
     Refused,
@@ -82,7 +82,7 @@ fn rows<const N: usize>(table: &'static str) -> impl Iterator<Item = [&'static s
     })
 }
 
-/// Returns the result of `set`. `outcome` is that of the client's table: `None` if it has no row with this name.
+/// Returns the result of `set`. `outcome` is the result from the client's table of settings: `None` if it has no row with this name.
 pub(crate) fn check_setting(
     name: &str,
     value: &str,

@@ -25,7 +25,7 @@ pub(crate) fn partition_missing(partition: &TopicPartition) -> Error {
     Error::incomplete(&partition.to_string()).at(partition)
 }
 
-/// The client may not describe the partition's topic.
+/// The client is not allowed to describe the partition's topic.
 pub(crate) fn not_authorized(partition: &TopicPartition) -> Error {
     let text = format!("not authorized to access topic `{}`", partition.topic);
     Error::of_code(ErrorCode::TOPIC_AUTHORIZATION_FAILED, text).at(partition)

@@ -130,7 +130,7 @@ impl FetchedBatches {
         }
         let mut copy = Vec::with_capacity(self.batches.iter().map(|batch| batch.bytes().len()).sum());
         self.batches.iter().for_each(|batch| copy.extend_from_slice(batch.bytes()));
-        // The same bytes were parsed before, so there is no error.
+        // The same bytes were parsed before, so this cannot fail.
         for (batch, copied) in self.batches.iter_mut().zip(AnyRecordBatches::new(copy.into()).flatten()) {
             *batch = copied;
         }

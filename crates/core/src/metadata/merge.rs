@@ -383,8 +383,8 @@ fn replace(known: &mut Arc<[NodeId]>, response: &[NodeId]) {
     }
 }
 
-/// Removes the leader of partitions whose leader is no longer among the brokers, also for topics that are not in the response.
-/// Returns the changed topics.
+/// Removes the leader of partitions whose leader is no longer among the brokers, even for topics that are not in the response. Returns the
+/// changed topics.
 pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
     let stranded: Vec<Arc<str>> = cluster
         .topics()

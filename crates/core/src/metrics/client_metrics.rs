@@ -251,7 +251,7 @@ impl Sensors {
         }
     }
 
-    /// Records the end of a poll, also of a cancelled one.
+    /// Records the end of a poll, including a cancelled one.
     pub fn end_poll(&mut self) {
         self.polls.running = self.polls.running.saturating_sub(1);
         self.polls.ended_at = self.now();

@@ -166,7 +166,7 @@ pub(super) struct SensorSet {
     ids: Vec<SensorId>,
     sensors: Vec<Sensor>,
     pub(super) used_at: Instant,
-    /// For a partition: its end, until the application has reached it.
+    /// For a partition's sensor: the end offset, which is kept until the application has read that far.
     pub(super) unread_until: Option<i64>,
 }
 

@@ -40,11 +40,12 @@ use super::policy::{CONCURRENT_RETRIES, Guarantee, Policy};
 /// What the attempts that have ended say about a batch and its partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchState {
-    /// It was never sent, or brokers have refused each attempt before the append. Only in this state is `maybe_written()` false.
+    /// The batch was never sent, or brokers have refused each attempt before the append. Only in this state is `maybe_written()` false.
     NotWritten,
     /// An attempt may have written it with its present sequence numbers, or may still do so.
     InDoubt,
-    /// It is a piece of a batch that was in doubt when it had to be split. The leader may have the whole, but does not look for pieces.
+    /// The batch is a piece of a batch that was in doubt when it had to be split. The leader may have the whole batch, but does not look
+    /// for pieces.
     PieceInDoubt,
     /// It was in doubt, but the leader has denied having it, or its topic was replaced. It may get new sequence numbers. The caller still
     /// hears that it may be written, because a leader that has forgotten the producer gives the same answer.
@@ -58,7 +59,7 @@ pub(crate) enum BatchState {
 pub(crate) enum BatchEvent {
     /// An attempt to send it has ended.
     Attempt(AttemptOutcome, BatchContext),
-    /// It is about to get new sequence numbers, although the leader has acknowledged a later batch of the old sequence.
+    /// The batch is about to get new sequence numbers, although the leader has acknowledged a later batch of the old sequence.
     Overtaken,
     /// Its topic was deleted and recreated.
     TopicReplaced,
@@ -119,24 +120,24 @@ pub(crate) enum BatchSize {
 /// What the producer does with the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// It reports success for the records.
+    /// The producer reports success for the records.
     Complete,
-    /// It sends the batch again after a backoff.
+    /// The producer sends the batch again after a backoff.
     Retry,
-    /// It sends the batch again without a backoff, as soon as the batches before it are sent.
+    /// The producer sends the batch again without a backoff, as soon as the batches before it are sent.
     RetryInTurn,
     /// Like `Retry`, and meanwhile it asks other brokers who the leader is.
     ConfirmLeader,
-    /// It gives up the partition's sequence. When no batch is in flight or in doubt any more, the waiting ones get new sequence numbers in
-    /// the next epoch (KIP-360).
+    /// The producer gives up the partition's sequence. When no batch is in flight or in doubt any more, the waiting ones get new sequence
+    /// numbers in the next epoch (KIP-360).
     StartNewEpoch,
-    /// It replaces the batch by smaller ones, which share its sequence numbers and inherit its new state.
+    /// The producer replaces the batch by smaller ones, which share its sequence numbers and inherit its new state.
     Split,
-    /// It fails the records that the response names, and sends the others in a new epoch.
+    /// The producer fails the records that the response names, and sends the others in a new epoch.
     RemoveInvalidRecords,
     /// It fails the records. The following batches show whether that has left a gap in the sequence (behaviour idempotence_33).
     Fail,
-    /// It fails the records, and accepts no more.
+    /// The producer fails the records, and accepts no more.
     FailProducer,
 }
 

@@ -97,7 +97,7 @@ impl OpenBatch {
         }
     }
 
-    /// Takes the current time as that of the records that were appended since the last call.
+    /// Records the current time as the append time of all records that were appended since the last call.
     ///
     /// An append to an open batch reads no clock, because that would cost about as much as the append itself. Instead, the Sender calls
     /// this regularly, and so does the code that closes or takes the batch. A record can thus seem a little younger than it is.

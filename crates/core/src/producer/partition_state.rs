@@ -25,9 +25,9 @@ pub(crate) struct Partitions(Vec<Option<PartitionState>>);
 /// The reason why no batch of a partition can be sent now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BlockReason {
-    /// It waits for an event, such as a response or a producer id.
+    /// The partition waits for an event, such as a response or a producer id.
     UntilEvent,
-    /// It waits for a batch's backoff.
+    /// The partition waits for a batch's backoff.
     Until(Instant),
 }
 

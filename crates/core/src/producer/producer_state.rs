@@ -115,9 +115,9 @@ pub(crate) struct TransactionSettings {
 pub(crate) enum RecordHandling {
     #[default]
     Send,
-    /// It sends them without waiting for linger.ms.
+    /// Queued records are sent without waiting for linger.ms.
     Flush,
-    /// It fails them.
+    /// Queued records fail.
     Discard,
 }
 

@@ -233,7 +233,8 @@ impl RecordAccumulator {
             }
         }
         self.refusing.store(true, Ordering::Release);
-        // An append may have passed its check. Wait for it, or a close would see no batch and end before the record is queued.
+        // An append may have passed its check. Wait for it, because otherwise a close would see no batch and end before the record is
+        // queued.
         let queues = self.queues.lock().all();
         queues.iter().for_each(|queue| drop(queue.lock()));
         self.pool.close();

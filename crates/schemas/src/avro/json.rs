@@ -292,7 +292,8 @@ impl<'a> Encoder<'a> {
                     continue;
                 }
                 Err(error) if self.steps_left == 0 => return Err(error),
-                // Otherwise `{"bytes": "99"}`, for a decimal of one digit, would go on to a map of strings.
+                // A value that names its branch must fit that branch. Otherwise `{"bytes": "99"}`, which is too large for a one-digit
+                // decimal, could be written as a map of strings.
                 Err(error) if preference == Preference::Named && has_choice(nodes, branches) => {
                     return Err(error);
                 }

@@ -32,7 +32,7 @@ pub(super) fn parse<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Nodes> {
 struct Parser {
     nodes: Vec<Node>,
     defined: HashMap<String, NodeId>,
-    /// Two references may define the same name, but one text may not define it twice.
+    /// Two references may define the same name, but one text must not define it twice.
     defined_in_text: HashSet<String>,
     /// The names that were used before their definition, with the nodes that are reserved for them.
     undefined: HashMap<String, NodeId>,

@@ -213,7 +213,7 @@ fn check_patterns(patterns: &[String]) -> Result<()> {
         let parsed = regex::RegexBuilder::new(&pattern.replace("\\c", "\\t")).size_limit(0).build();
         if let Err(regex::Error::Syntax(reason)) = parsed {
             let reason = reason.lines().last().unwrap_or_default();
-            // It may be valid in other languages, such as one that looks ahead.
+            // The pattern may be valid in other languages, for example if it uses lookahead.
             let text = format!("cannot use the pattern `{pattern}`: {reason}");
             return Err(Error::new(ErrorKind::Unsupported, text));
         }

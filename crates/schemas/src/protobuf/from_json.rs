@@ -109,7 +109,7 @@ fn write_members<'a>(
     Ok(())
 }
 
-/// For all other fields, null means that they are not set.
+/// Whether JSON's null is a value of this field. For all other fields, null means that the field is not set.
 fn has_null_value(field: &FieldInfo) -> bool {
     match field.kind() {
         _ if field.is_list() => false,

@@ -15,7 +15,7 @@ use crate::error::{Error, ErrorKind, Result};
 /// How long an error is cached, so that many records with the same unknown id cause only one request.
 const ERROR_LIFETIME: Duration = Duration::from_millis(500);
 const ENTRIES_MAX: usize = 1_000;
-/// For the texts of the schemas.
+/// The limit for the total size of the cached schema texts.
 const BYTES_MAX: usize = 16 << 20;
 /// Most programs have few topics and schemas, so this many entries can be looked up without hashing and without an atomic write.
 const FIRST_ENTRIES: usize = 4;

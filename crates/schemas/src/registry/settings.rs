@@ -1,4 +1,4 @@
-//! [`Settings`]: those of Confluent's clients, under their names.
+//! [`Settings`]: the settings of the registry client, with the names that Confluent's clients use.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! [`ApiError`]: the error responses. Clients match on the codes, and some on the first words, so both are those of Confluent's registry.
+//! [`ApiError`]: the error responses. Clients match on the codes, and some on the first words, so both are the same as in Confluent's
+//! registry.
 
 use std::fmt::Display;
 

@@ -70,7 +70,7 @@ impl From<ExtensionDescriptor> for AnyField {
     }
 }
 
-/// The messages of a file or a message that are not printed yet. Their order must stay, also among those that maps and groups define:
+/// The messages of a file or a message that are not printed yet. Their order must stay, even among those that maps and groups define:
 /// records name their message by its index.
 struct Scope {
     messages: VecDeque<MessageDescriptor>,

@@ -99,7 +99,7 @@ pub fn new_p256_key() -> Result<SecretBytes> {
         b"\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
     // The providers of rustls cannot generate keys. But a private key is only a random number, and they compute its public key.
     let mut number = Zeroizing::new(crate::hash::random_bytes::<32>());
-    // It must be less than the order of the curve, which starts with 0xffffffff.
+    // The key must be less than the order of the curve, which starts with 0xffffffff.
     number[0] = number[0].min(0xfe);
     let private = [b"\x30\x41", ALGORITHM, b"\x04\x27\x30\x25\x02\x01\x01\x04\x20", &*number].concat();
     let public_key = signing_key(PrivateKeyDer::Pkcs8(private.into()))?

@@ -253,7 +253,7 @@ fn is_self_inflicted(conditions: &Conditions<'_>, sent: &Sent, failure: &Failure
         // max.block.ms may be too short for anything.
         (ErrorKind::WouldBlock | ErrorKind::BufferFull, _) => true,
         (ErrorKind::Timeout | ErrorKind::Unreachable, _) => sent.queued.is_none(),
-        // It may be too short to ask for a topic that was missing before.
+        // The send's time limit may have been too short to get the metadata of a topic that was missing before.
         (ErrorKind::UnknownTopic, _) => {
             sent.queued.is_none()
                 && sent.outcome.as_ref().is_some_and(|(at, _)| *at < sent.at + HEALTHY_DELIVERY)

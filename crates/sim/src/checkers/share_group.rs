@@ -114,7 +114,7 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
     all.iter().map(|written| (*written, excuse(written))).collect()
 }
 
-/// Whether the record may have had its last delivery, also in responses that no client has received.
+/// Whether the record may have had its last delivery, counting deliveries in responses that no client has received.
 fn may_be_exhausted(history: &History, rules: ShareRules, written: &Written, now: Duration) -> bool {
     let record = history.share.records.get(&written.id);
     let (count, delivered_at) =

@@ -219,7 +219,7 @@ impl History {
         found
     }
 
-    /// All values that a setting of the topic has had, also as a default.
+    /// All values that a setting of the topic has had, including those inherited from the broker's default.
     #[must_use]
     pub fn topic_setting(&self, name: &str) -> Vec<String> {
         self.cluster.configs_of(TOPIC).filter_map(|config| config.get(name)).collect()

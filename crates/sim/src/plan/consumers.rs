@@ -30,7 +30,7 @@ pub enum ReadStyle {
 /// How a member commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitStyle {
-    /// It relies on auto-commit.
+    /// The program relies on auto-commit.
     Automatic,
     /// With `commit` after a poll.
     Sync,
@@ -60,9 +60,9 @@ pub enum UsagePattern {
     WorksSlowly,
     /// Polls and commits have short timeouts, which drop their futures.
     DropsFutures,
-    /// It commits and stores a record from an earlier assignment.
+    /// The program commits and stores a record from an earlier assignment.
     KeepsRecords,
-    /// It closes its consumer once more when all is well.
+    /// The program closes its consumer once more when all is well.
     ClosesLast,
     /// A handler or a callback stops, perhaps for longer than max.poll.interval.ms.
     Stalls,
@@ -76,11 +76,11 @@ pub enum UsagePattern {
     Seeks,
     /// Another task pauses and resumes.
     Pauses,
-    /// It seeks, pauses, resumes and commits several times just before a poll, without giving the driver a turn in between.
+    /// The program seeks, pauses, resumes and commits several times just before a poll, without giving the driver a turn in between.
     CallsInBursts,
-    /// It changes its subscription or its assignment.
+    /// The program changes its subscription or its assignment.
     Resubscribes,
-    /// It asks for partitions and offsets.
+    /// The program asks for partitions and offsets.
     LooksUp,
     /// Its process freezes.
     Freezes,

@@ -116,11 +116,11 @@ pub struct RecordKinds {
 pub struct ProducerUsage {
     /// The maximum number of records in one of its few large bursts, or 0.
     pub flood: u64,
-    /// It sometimes sends nothing for many seconds.
+    /// The program sometimes sends nothing for many seconds.
     pub idles: bool,
-    /// It drops some futures before they complete.
+    /// The program drops some futures before they complete.
     pub cancels: bool,
-    /// It closes or drops its producer, and builds another one.
+    /// The program closes or drops its producer, and builds another one.
     pub rebuilds: bool,
     /// Its process is stopped and continued.
     pub freezes: bool,

@@ -173,7 +173,7 @@ impl Session {
             }
             for record in records {
                 let (result, from) = match deliveries.try_next() {
-                    // It has arrived at an unknown time during the wait for an earlier record, whose deadline can be the later one.
+                    // The result has arrived at an unknown time during the wait for an earlier record, whose deadline can be the later one.
                     Some(result) => (Some(result), self.recorder.sim.now()),
                     None => (deliveries.next().await, from),
                 };

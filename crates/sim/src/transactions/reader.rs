@@ -1,4 +1,4 @@
-//! A consumer with read_committed. It reads the ledger and the output again and again, also from the middle of a transaction.
+//! A consumer with read_committed. It reads the ledger and the output again and again, sometimes starting in the middle of a transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -76,7 +76,7 @@ impl Log {
         records.check_config(&self.config, now_ms)?;
         let ValidatedRecords { mut batches, origin, check, .. } = records;
         let duplicate = match self.check_producers(&batches, origin, check) {
-            // It may repeat a batch from before the log was opened. Read those from the log.
+            // The batch may be a retry of one that was written before the log was opened, so load the older batches from the log.
             Err(StorageError::OutOfOrderSequence { .. }) if self.read_older_batches()? => {
                 self.check_producers(&batches, origin, check)?
             }

@@ -51,7 +51,7 @@ impl DetachedSegment {
     /// Deletes the files. That takes long for large ones, and needs no lock on the log.
     pub(crate) fn remove_files(self) -> Result<()> {
         let Self { fs, dir, base_offset, start_marker, next_base_offset } = self;
-        // Move the marker durably first, or the deletion would look like a loss after a crash.
+        // Move the marker durably first, because otherwise the deletion would look like a loss after a crash.
         move_start_marker(&*fs, &dir, start_marker, next_base_offset)?;
         fs.sync_dir(&dir).at(&dir)?;
         remove_files(&*fs, &dir, base_offset, "")?;

@@ -119,7 +119,7 @@ impl Log {
         }
         log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
         for segment in log.shared.segments().iter() {
-            // A missing index may have been empty. Create it, or each start would scan the log again.
+            // A missing index may have been empty. Create it, because otherwise each start would scan the log again.
             if files.with_aborts.contains(&segment.base_offset()) && !segment.txn_index.has_file() {
                 segment.txn_index.load(&*log.fs)?;
             }

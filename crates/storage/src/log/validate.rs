@@ -1,5 +1,5 @@
-//! Validation of batches before the leader stores them, also against the transactions of their producers (Kafka: `LogValidator`,
-//! `UnifiedLog.analyzeAndValidateRecords`, `ProducerAppendInfo`).
+//! Validation of batches before the leader stores them, including checks against the transactions of their producers (Kafka:
+//! `LogValidator`, `UnifiedLog.analyzeAndValidateRecords`, `ProducerAppendInfo`).
 
 use bytes::Bytes;
 use milena_protocol::records::{

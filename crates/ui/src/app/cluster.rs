@@ -21,7 +21,7 @@ pub(crate) struct ClusterSnapshot {
     /// `None` until a broker has answered.
     pub(crate) metadata: Option<Arc<Cluster>>,
     pub(crate) updated_at: Option<i64>,
-    /// Those with problems first, then by name.
+    /// Sorted so that topics with problems come first, and then by name.
     pub(crate) topics: Vec<TopicHealth>,
     pub(crate) brokers: BTreeMap<i32, BrokerRow>,
     pub(crate) outage: Option<ClusterOutage>,

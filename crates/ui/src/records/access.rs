@@ -107,7 +107,7 @@ pub(super) fn read_from(
     consumer: &mut Consumer,
     starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
 ) -> ApiResult<()> {
-    // Otherwise a partition with the same start as before would keep its position and its pause.
+    // Clear the assignment first. Otherwise a partition with the same start as before would keep its position, and stay paused.
     consumer.assign([])?;
     Ok(consumer.assign(starts)?)
 }

@@ -219,7 +219,7 @@ fn foreign_syntax(text: &str, is_after_operator: bool) -> Option<&'static str> {
     })
 }
 
-/// Finds `text`, also with JSON's escapes. By default, Python writes `é` as `\u00e9`, and .NET as `\u00E9`.
+/// Finds `text`, even if it is written with JSON's escapes. By default, Python writes `é` as `\u00e9`, and .NET as `\u00E9`.
 fn text_finder(text: &str, ignores_case: bool) -> Result<Regex, String> {
     let escaped = |letter: char| -> String {
         letter

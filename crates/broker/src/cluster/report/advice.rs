@@ -30,7 +30,7 @@ pub(super) enum AdviceKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ClientLibrary {
     Java,
-    /// Also the libraries on top of it, such as confluent-kafka.
+    /// librdkafka, and the libraries that are built on it, such as confluent-kafka.
     Librdkafka,
     KafkaPython,
     FranzGo,

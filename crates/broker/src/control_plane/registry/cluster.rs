@@ -72,7 +72,7 @@ impl ClusterRegistry {
         Self::open_as(store, config, None)
     }
 
-    /// Opens the registry, or creates that of a new cluster. It must have `cluster_id`, if there is one. Blocking.
+    /// Opens the registry, or creates one for a new cluster. If `cluster_id` is given, the registry must have that id. Blocking.
     pub(crate) fn open_as(
         mut store: RegistryStore,
         config: RegistryConfig,

@@ -46,7 +46,7 @@ pub(crate) struct AddPartitions {
 pub(crate) enum AddPartitionsMode {
     /// Below transaction version 2, the producer adds partitions before it writes to them.
     ByProducer,
-    /// Their leader then checks that it did.
+    /// A partition's leader only verifies that the producer has added the partition to its transaction.
     VerifyOnly,
     /// With transaction version 2, the leader adds them.
     ByLeader,

@@ -104,12 +104,12 @@ pub(crate) struct SeenResponse {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ResponseStatus {
-    /// It can still come, or the client expects none.
+    /// The response may still be sent, or the client expects none.
     #[default]
     Pending,
-    /// It has no error, and was written to a connection that the client had not closed.
+    /// The response has no error, and was written to a connection that the client had not closed.
     Acknowledged,
-    /// It has an error.
+    /// The response has an error.
     Failed,
     /// The connection has ended without it.
     Lost,
@@ -216,7 +216,7 @@ pub(crate) struct SeenClient {
     pub(crate) name: ClientName,
     pub(crate) first_request_at: Millis,
     pub(crate) is_connected: bool,
-    /// It has no connection, and has closed the last one itself.
+    /// Whether the client has no connection left, and closed the last one itself.
     pub(crate) has_ended: bool,
     /// The broker that it has asked for metadata last.
     pub(crate) metadata_broker: Option<i32>,

@@ -55,7 +55,7 @@ struct JournalState {
     commits: BTreeMap<CoordinatorKey, LastCommit>,
     requests: RequestCounts,
     last_fault: FaultNumber,
-    /// Also kept while the journal is off, for the log.
+    /// The active faults. They are tracked even while the journal is off, because they are logged.
     active_faults: BTreeMap<FaultNumber, SeenFault>,
     ended_faults: Vec<SeenFault>,
 }

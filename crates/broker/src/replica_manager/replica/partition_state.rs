@@ -19,7 +19,7 @@ pub(crate) struct Roles {
     pub(crate) leader: i32,
     /// Increases with each decision of the controller.
     pub(crate) leader_epoch: i32,
-    /// Increases with each change, also with those that the leader requests (AlterPartition).
+    /// Increases with each change, including those that the leader requests (AlterPartition).
     pub(crate) partition_epoch: i32,
     /// The in-sync replicas.
     pub(crate) isr: Vec<i32>,

@@ -188,7 +188,7 @@ impl Callbacks {
         self.finish(control).await;
     }
 
-    /// Waits for the running callback, which may be that of a dropped poll.
+    /// Waits for the running callback, which may have been started by a dropped poll.
     async fn finish(&mut self, control: &GroupControl) {
         if self.running.is_none() {
             return;

@@ -512,9 +512,9 @@ pub enum CommitScope {
 /// Whether a commit is repeated after a retriable error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitMode {
-    /// It is repeated until its deadline. Kafka: `commitSync`.
+    /// The commit is repeated until its deadline. Kafka: `commitSync`.
     Sync,
-    /// It is sent once. Kafka: `commitAsync`.
+    /// The commit is sent once. Kafka: `commitAsync`.
     Async,
 }
 

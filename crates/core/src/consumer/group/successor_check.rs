@@ -24,7 +24,7 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SuccessorCheck {
     Done,
-    /// It waits for the assignment, and for the metadata of the subscribed topics.
+    /// The check waits for the assignment, and for the metadata of the subscribed topics.
     Due,
     Describing(RequestToken),
 }

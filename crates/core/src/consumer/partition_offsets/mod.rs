@@ -317,7 +317,7 @@ impl PartitionOffsets {
         self.deferred_seek.take_if(|_| self.work_end.is_none())
     }
 
-    /// The program has committed or dropped the batch of a transaction. Its records are no longer in work, so a seek may skip them.
+    /// The program has committed or dropped the batch of a transaction. Its records are no longer being processed, so a seek may skip them.
     pub(super) fn batch_ended(&mut self) {
         if self.handling == Handling::Transaction {
             self.work_end = None;

@@ -63,7 +63,7 @@ pub(super) enum RecordStage {
     Returning,
     /// Polls and commits ignore it. Its acknowledgement is sent at once.
     Detached,
-    /// Its lock was lost before it had an acknowledgement. A later one fails.
+    /// The record's lock was lost before it was acknowledged. A later acknowledgement fails.
     Lost,
     /// Its final acknowledgement is queued or sent.
     Acknowledged,

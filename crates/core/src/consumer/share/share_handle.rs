@@ -183,7 +183,7 @@ impl ShareHandle {
         records
     }
 
-    /// Ends a poll, also a failed or cancelled one.
+    /// Ends a poll, including a failed or cancelled one.
     pub fn end_poll(&self, now: Instant) {
         self.change(|buffer| (buffer.pace.is_waiting, buffer.pace.polled_at) = (false, now));
     }

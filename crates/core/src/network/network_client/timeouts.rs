@@ -106,7 +106,7 @@ impl NetworkClient {
         if state.responsiveness.unresponsive_since.take().is_none() {
             return;
         }
-        // The broker was only slow. For a while, its next silence is no sign that it has moved.
+        // The broker was only slow. For a while, its next silence is not taken as a sign that it has moved.
         state.addresses.may_follow_name_at = now + self.request_timeout;
         if !self.is_unresponsive(node.id) {
             self.responsiveness_changes += 1;
@@ -128,7 +128,7 @@ impl NetworkClient {
             return;
         };
         match state.unavailability(now) {
-            // Its own log target lets a program hide this warning if it reports the problem itself, like the `milena` command.
+            // A separate log target lets a program hide this warning if it reports the problem itself, like the `milena` command.
             Some(cause) if node.id < 0 && !self.was_bootstrapped => {
                 tracing::warn!(target: "milena_core::bootstrap", "cannot reach a bootstrap address: {cause}");
             }

@@ -46,7 +46,7 @@ impl Sender {
         };
         if partition.sequence.is_older_than(identity) {
             partition.sequence = PartitionSequence::default();
-            // These batches have their results. Their responses must not change the new sequence.
+            // These batches already have their results. Their responses must not change the new sequence.
             self.fail_in_flight(id, &ProduceError::TransactionAborted, false, state);
         } else if partition.sequence.is_unresolved() {
             state.transaction.needs_new_epoch = true;

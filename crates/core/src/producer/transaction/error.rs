@@ -35,7 +35,7 @@ pub enum TransactionError {
     /// The coordinator does not accept the client. The driver continues, and the same call waits for it again.
     #[error(transparent)]
     Authentication(AuthenticationFailure),
-    /// The producer may not use its transactional.id. `init` can be called again.
+    /// The producer is not allowed to use its transactional.id. `init` can be called again.
     #[error("{0}")]
     NotAuthorized(TransactionFailure),
     /// The transaction cannot be committed. After an abort, the producer can begin the next one.

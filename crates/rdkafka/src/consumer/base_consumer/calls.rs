@@ -132,7 +132,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         core.change_assignment(|name| removed.contains(name), &TopicPartitionList::new())
     }
 
-    /// Continues an assigned partition at an offset. It takes effect at once, also before the first poll.
+    /// Continues an assigned partition at an offset. It takes effect at once, even before the first poll.
     fn seek<T: Into<Timeout>>(
         &self,
         topic: &str,

@@ -14,7 +14,7 @@ use crate::parsed::ParsedSchema;
 /// The compatibility level that a new version of a subject must satisfy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Level {
-    /// It can read the data of earlier versions.
+    /// Whether a new version must be able to read the data of earlier versions.
     pub(super) is_backward: bool,
     /// Earlier versions can read its data.
     pub(super) is_forward: bool,

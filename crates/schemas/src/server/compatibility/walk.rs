@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 const MAX_DEPTH: usize = 200;
 /// The limit for the work of one comparison, which unions can make exponential.
 const MAX_STEPS: usize = 2_000_000;
-/// For the rare schemas with slow steps.
+/// A time limit, for the rare schemas whose individual steps are slow.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_REASONS: usize = 20;
 

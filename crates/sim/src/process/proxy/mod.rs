@@ -38,10 +38,10 @@ enum Fault {
     Refused(Codes),
     /// The broker handles it, but the response has an error that leaves the result open.
     UnknownResult,
-    /// It waits, and so do the later requests of its connection. It arrives also if the client has closed the connection.
+    /// The request is delayed, and so are the later requests on its connection. It arrives even if the client has closed the connection.
     LateRequest,
     LateResponse,
-    /// It never arrives, nor does any later request of its connection.
+    /// The request never arrives, nor does any later request of its connection.
     LostRequest,
     /// The broker handles it, and then the connection is reset.
     LostResponse,

@@ -12,7 +12,7 @@ use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions
 /// Partitions, each with the member epoch in which the member got it (KIP-1251).
 type AssignmentEpochs = BTreeMap<TopicIdPartition, i32>;
 
-/// How far a member is from its target. The numbers are those of the record. Kafka: `MemberState`.
+/// How far a member is from its target. The numbers are the values that are stored in the log. Kafka: `MemberState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReconciliationState {
     /// The member has all partitions of its epoch.

@@ -117,7 +117,7 @@ impl<'a> GroupDraft<'a> {
 
     /// Gives the place of a static member to its next process, without a new group epoch.
     pub(super) fn replace_member(&mut self, old_id: &str, new_id: &str) {
-        // The new id may be that of another member, whose partitions are free then.
+        // The new id may belong to another member, whose partitions then become free.
         self.needs_epoch |= old_id != new_id && self.group.members.contains_key(new_id);
         let member = self.group.members.get(old_id).cloned().map(Box::new);
         let target = self.group.target(old_id).clone();
@@ -389,7 +389,7 @@ fn empty_record(context: &GroupContext<'_>) -> GroupMetadataValue {
     }
 }
 
-/// Returns the group as a classic one. It has no leader, so it begins with a rebalance, also on the next coordinator.
+/// Returns the group as a classic one. It has no leader, so it begins with a rebalance, even on the next coordinator.
 fn classic_record(
     context: &GroupContext<'_>,
     group: &ConsumerGroup,

@@ -176,7 +176,8 @@ fn merge_fields(before: &ConsumerMember, heartbeat: &ConsumerHeartbeat) -> Consu
     }
 }
 
-/// Moves the member towards its target, and renews its session. Returns its epoch, and its assignment if it may not know that.
+/// Moves the member towards its target, and renews its session. Returns its epoch, and also its assignment unless the member certainly
+/// knows it.
 fn reconcile(
     context: &mut GroupContext<'_>,
     draft: &mut GroupDraft<'_>,

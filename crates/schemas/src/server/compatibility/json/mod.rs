@@ -210,7 +210,7 @@ impl JsonCheck {
 
     /// Whether it is certain that no value of the case fits a node.
     fn never_fits<'a>(&mut self, case: Case<'_, 'a>, node: Node<'a>) -> bool {
-        // 1 and 1.0 are the same number, also within arrays and objects.
+        // 1 and 1.0 are the same number, even within arrays and objects.
         let may_equal = |listed: &Value| {
             JsonType::of(listed) == case.kind
                 && case.value.is_none_or(|value| match value {

@@ -26,7 +26,7 @@ impl<'a> Document<'a> {
         Self { name, root, draft, has_inner_ids: children(root).any(|child| has_id(child, keyword)) }
     }
 
-    /// In draft 4, `1.0` is no integer.
+    /// In draft 4, `1.0` is not an integer.
     pub(super) fn has_strict_integers(&self) -> bool {
         self.draft == 4
     }
