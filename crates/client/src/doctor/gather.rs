@@ -20,7 +20,7 @@ use crate::machine::Machine;
 use crate::security::Security;
 use crate::transport::{Connector, TcpConnector};
 
-/// The maximum number of host names, and of connections, in one pass over the cluster (a `Look`). Each name needs a thread, and each
+/// The maximum number of host names, and of connections, in one round of probes. Each name needs a thread, and each
 /// connection a file descriptor.
 pub(super) const ADDRESSES_MAX: usize = 400;
 

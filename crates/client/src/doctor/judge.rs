@@ -1,4 +1,4 @@
-//! Builds the report from one or two passes over the cluster, each of which is a `Look`. This code does no I/O.
+//! Builds the report from one or two rounds of probes. This code does no I/O.
 //!
 //! Brokers learn of each change at slightly different times, and a partition has no leader for a moment in each election. So such a
 //! fault counts only if a second round finds exactly the same. If a slow broker leaves no time for that, the first round counts, except
@@ -20,7 +20,7 @@ pub(super) fn needs_second_round(setup: &Setup, first: &ProbeRound) -> bool {
 }
 
 pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRound>) -> Report {
-    // If the deadline cut the second pass short, it cannot show that a fault has gone away.
+    // If the deadline cut the second round short, it cannot show that a fault has gone away.
     let unfinished = |round: &ProbeRound| round.visits.iter().filter(|visit| visit.is_unfinished()).count();
     let second = second.filter(|second| unfinished(second) <= unfinished(first));
     let first = Diagnosis::new(setup, first, &AdvertisedAddresses::new());

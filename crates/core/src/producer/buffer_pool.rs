@@ -21,7 +21,7 @@ const AHEAD_PART: usize = 8;
 
 /// The memory of a producer's batches.
 ///
-/// Each partition queue has an account. An account is *suspected* if its partition's leader is unresponsive or unknown. These accounts may
+/// Each partition queue has an account. An account is *unavailable* if its partition's leader is unresponsive or unknown. These accounts may
 /// together use only a share of the memory, so that the other partitions always have some (behaviour unhealthy_37).
 pub struct BufferPool {
     total: usize,
