@@ -65,14 +65,14 @@ settings! {
     "receive.buffer.bytes" receive_buffer: Option<u32> = None, socket_buffer();
     /// The metadata is refreshed at least this often.
     "metadata.max.age.ms" metadata_max_age: Duration = Duration::from_secs(300), millis(0..);
-    /// The producer forgets the metadata of a topic that it has not used for this time, or for 5 s if that is longer.
+    /// The producer forgets the metadata of a topic that it has not used for this time. Values below 5 s are treated as 5 s.
     "metadata.max.idle.ms" metadata_max_idle: Duration = Duration::from_secs(300), millis(0..);
     /// Whether the client starts again with bootstrap.servers if no known broker answers: `rebootstrap` or `none`.
     "metadata.recovery.strategy" rebootstrap: bool = true, RECOVERY_STRATEGY;
     /// If the metadata could not be refreshed for this time, the client starts again with bootstrap.servers.
     "metadata.recovery.rebootstrap.trigger.ms" rebootstrap_trigger: Duration = Duration::from_secs(300), millis(0..);
-    /// Whether to refuse a connection that leads to a different cluster or broker than expected. As in Kafka, this needs
-    /// metadata.recovery.strategy=rebootstrap. Otherwise a client could never use a new cluster at the old addresses.
+    /// Whether to refuse a connection that leads to a different cluster or broker than expected. As in Kafka, the check is active only with
+    /// metadata.recovery.strategy=rebootstrap, which lets the client switch to a new cluster.
     "metadata.cluster.check.enable" metadata_cluster_check: bool = true, BOOLEAN;
     /// Whether a metadata request may create a missing topic. The default is `true` for a producer and `false` for a consumer.
     "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None, Optional(BOOLEAN, &[]);
@@ -88,8 +88,8 @@ settings! {
     "metrics.recording.level" has_debug_metrics: bool = false, RECORDING_LEVEL;
     /// The minimum time without a response before the client suspects that a broker is dead. 0 disables this.
     "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis(0..);
-    /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. The number of array elements in
-    /// a response is limited to 1/32 of this value, but to no less than a million.
+    /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. A response may also have only
+    /// one array element for every 32 bytes of this limit. A million elements are always allowed.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, int(1..=INT_MAX);
     /// Which addresses of a host the client uses: `any`, `v4` or `v6`.
     "milena.address.family" address_family: &'static str = "any", ADDRESS_FAMILY;

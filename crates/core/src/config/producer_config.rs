@@ -152,7 +152,7 @@ settings! {
     "compression.gzip.level" compression_gzip_level: Option<i32> = None, Optional(levels(Compression::Gzip), &["-1"]);
     /// The level of lz4: 1 to 17.
     "compression.lz4.level" compression_lz4_level: Option<i32> = None, Optional(levels(Compression::Lz4), &[]);
-    /// The level of zstd, up to 22. Without it, the level is 3.
+    /// The level of zstd, up to 22. The default level is 3.
     "compression.zstd.level" compression_zstd_level: Option<i32> = None, Optional(levels(Compression::Zstd), &[]);
     /// How the partition is computed from the key: `murmur2_random` like Kafka, or another partitioner of
     /// librdkafka.
@@ -177,8 +177,8 @@ settings! {
     /// Whether batches in flight are sent to a new leader at once, without waiting for the old one. Without idempotence, both
     /// brokers may write them. With idempotence this is safe and always done.
     "milena.take.back.duplicates" take_back_duplicates: bool = false, BOOLEAN;
-    /// The size up to which a batch grows, if it is less than max.request.size. A single record may be larger. The default is batch.size
-    /// if that is larger. Lower it if a gateway closes connections at a smaller size.
+    /// The size up to which a batch grows. max.request.size also limits it, and a single record may be larger. A batch.size above 1,000,000
+    /// raises the default to match. Lower this setting if a gateway closes connections at a smaller size.
     "milena.batch.max.bytes" batch_max_bytes: usize = 1_000_000, int(1..=INT_MAX);
     /// The maximum number of records in a batch.
     "milena.batch.max.records" batch_max_records: u32 = INT_MAX as u32, int(1..=INT_MAX);

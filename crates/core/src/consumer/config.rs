@@ -58,7 +58,7 @@ settings! {
     "fetch.min.bytes" fetch_min_bytes: i32 = 1, int(0..=INT_MAX);
     /// The maximum bytes of unread records from one broker. A first batch that is larger is still returned.
     "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, int(0..=INT_MAX);
-    /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned. Without it, a partition
+    /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned. If this is not set, a partition
     /// gets 1 MiB, and more on a distant link. In both cases, fetches shrink on a slow link and after a lost connection.
     "max.partition.fetch.bytes" max_partition_fetch_bytes: Option<i32> = None, Optional(int(0..=INT_MAX), &[]);
     /// The maximum number of records that one poll returns. It does not limit fetches.

@@ -68,7 +68,7 @@ fn block(compressed: &[u8], limit: usize, left: &mut usize, out: &mut Vec<u8>) -
     let length = decompress_len(compressed).map_err(|error| failed(&error.to_string()))?;
     *left = left.checked_sub(length).ok_or(RecordsError::InflatesPast { limit })?;
     if length > compressed.len().saturating_mul(MAX_RATIO) {
-        return Err(failed("the size of a block is impossible for its length"));
+        return Err(failed("a block claims more uncompressed bytes than it can hold"));
     }
     let start = out.len();
     out.resize(start + length, 0);
