@@ -217,7 +217,7 @@ impl Broker {
         })
         .await;
         match announced {
-            // The start itself may have used up the reserve. Clients do not need the file.
+            // The start itself may have used up the reserve. Keep running, because clients can connect without the announcement file.
             Err(error) if is_disk_full(&error) => {
                 tracing::warn!(%error, "other processes cannot find this broker by its data directory");
             }

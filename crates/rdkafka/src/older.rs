@@ -30,13 +30,13 @@ pub mod config {
             self
         }
 
-        /// Returns a property to its default.
+        /// Resets a property to its default.
         pub fn remove(&mut self, key: &str) -> &mut Self {
             self.0.remove(key);
             self
         }
 
-        /// Sets the lowest level that the context gets.
+        /// Sets the lowest level of the log messages that the client's context receives.
         pub fn set_log_level(&mut self, level: RDKafkaLogLevel) -> &mut Self {
             self.0.set_log_level(level);
             self

@@ -28,7 +28,8 @@ impl BrokerContext {
 
     /// Changes the settings of this broker, or with `None` the defaults of all brokers. Blocking.
     ///
-    /// A listener that `changes` names reads its files again, even if no value changes. This is how a certificate is renewed.
+    /// If a change refers to a listener, that listener reloads its files, even if the value stays the same. This is how a certificate is
+    /// renewed.
     pub(crate) fn alter_broker_settings(
         &self,
         broker: Option<i32>,

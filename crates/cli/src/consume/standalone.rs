@@ -41,7 +41,7 @@ pub(super) async fn consume(
             *end = (*end).min(*limit.max(start));
         }
     }
-    // Keep a partition that starts after its end: reading will return an error, and the command must wait for it.
+    // Skip the partitions with nothing to read. One whose requested offset is beyond its end stays, so that its error is reported.
     ends.retain(|partition, end| starts.get(partition) != Some(end));
     consumer.assign(ends.keys().map(|partition| (partition.clone(), StartAt::Offset(starts[partition]))))?;
     let mut outcome = Outcome::Done;

@@ -162,7 +162,7 @@ pub struct ConfigEntry {
     pub read_only: bool,
     /// Whether it is secret.
     pub is_sensitive: bool,
-    /// The broker's description, after [`AdminRequest::include_documentation`].
+    /// The description of the setting, if you asked for it with [`AdminRequest::include_documentation`].
     pub documentation: Option<String>,
     /// All sources that set this value, in order of precedence. If the first one is deleted, the next one applies.
     pub synonyms: Vec<ConfigSynonym>,
@@ -208,7 +208,7 @@ impl ConfigAlteration {
         self.with(name.into(), AlterConfigOp::Set, Some(value.into()))
     }
 
-    /// Removes a value, so that the next source counts.
+    /// Removes a value, so that the setting falls back to its next source, such as the default.
     #[must_use]
     pub fn delete(self, name: impl Into<String>) -> Self {
         self.with(name.into(), AlterConfigOp::Delete, None)

@@ -1,4 +1,4 @@
-//! [`SecuritySettings`]: combines the settings by name with [`Tls`] and [`Sasl`].
+//! [`SecuritySettings`]: combines settings such as `ssl.*` and `sasl.*` with the [`Tls`] and [`Sasl`] values given in code.
 
 use std::sync::Arc;
 

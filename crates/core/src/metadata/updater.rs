@@ -28,7 +28,7 @@ const HEDGE_AFTER: Duration = Duration::from_millis(250);
 /// While an unresponsive broker leads partitions, the updater asks for their leaders at this interval.
 const UNRESPONSIVE_LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long a refresh waits for a connection to another node before it returns to those whose request has failed.
+/// How long a refresh avoids the nodes on which its request has failed, while it waits for a connection to any other node.
 ///
 /// Avoiding a failed node must stay a preference. Suppose that two of three bootstrap hosts are gone, and the third drops one request while
 /// it restarts. The attempts to connect to the other two never succeed and never stop, so without this limit the only broker that works would
@@ -363,7 +363,7 @@ impl MetadataUpdater {
             StateChange::Connecting | StateChange::Ready | StateChange::RespondsAgain => {}
             StateChange::Disconnected { cause, .. } => {
                 let Some(failure) = change.failure() else { return };
-                // After a dropped first request, the next attempt finds the reason.
+                // Do not record a dropped first request as the cause, because the next attempt will find a more precise one.
                 if *cause != DisconnectCause::FirstRequestDropped {
                     metadata.note_connection_failure(address, &failure);
                 }

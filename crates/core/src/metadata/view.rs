@@ -42,7 +42,7 @@ pub struct MetadataView {
     pub(super) authentication: AuthenticationFailures,
 }
 
-/// The authentication failures that have concerned all callers.
+/// The authentication failures that were reported to all waiting callers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AuthenticationFailures {
     pub(super) count: u64,

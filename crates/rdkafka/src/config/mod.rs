@@ -46,13 +46,13 @@ impl ClientConfig {
         self
     }
 
-    /// Returns a property to its default.
+    /// Resets a property to its default.
     pub fn remove<'a>(&'a mut self, key: &str) -> &'a mut Self {
         self.values.remove(key);
         self
     }
 
-    /// Sets the lowest level that the context gets.
+    /// Sets the lowest level of the log messages that the client's context receives.
     pub fn set_log_level(&mut self, level: RDKafkaLogLevel) -> &mut Self {
         self.log_level = level;
         self

@@ -34,7 +34,8 @@ impl FieldInfo {
             .or_else(|| message.get_extension(number).map(Self::Extension))
     }
 
-    /// The name in the schema comes first, because that is what we print. It can be the `json_name` of another field.
+    /// Looks up a field by its declared name, and then by its `json_name`. If the two collide, the declared name wins, because that is the
+    /// name that we print.
     pub(super) fn by_name(message: &MessageDescriptor, name: &str) -> Option<Self> {
         let field = message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name));
         field.map(Self::Declared).or_else(|| message.get_extension_by_json_name(name).map(Self::Extension))
@@ -67,7 +68,7 @@ impl FieldInfo {
     }
 }
 
-/// One occurrence of a field. The default value of each type has no bits and no bytes.
+/// One occurrence of a field. `WireValue::default()` stands for the default value of any Protobuf type.
 #[derive(Clone, Copy, Default)]
 pub(super) struct WireValue<'a> {
     pub(super) number: u32,
@@ -103,7 +104,7 @@ impl<'a> WireValue<'a> {
 pub(super) struct WireMessage<'a> {
     /// Sorted by the field's number, and then in the order of the data.
     pub(super) values: Vec<WireValue<'a>>,
-    /// The fields that the schema lacks or has with another wire type, with their keys.
+    /// The encoded fields, including their keys, that are unknown to the schema or have an unexpected wire type.
     pub(super) unknown: Vec<u8>,
 }
 
@@ -146,7 +147,8 @@ impl<'a> WireMessage<'a> {
         Ok(())
     }
 
-    /// A member of a oneof replaces all that came before it, unless that was the same member. So this goes from the end to the start.
+    /// Keeps only the last member of each oneof, because setting one member clears the others. Consecutive occurrences of that member all
+    /// stay.
     fn remove_replaced_members(&mut self, descriptor: &MessageDescriptor) {
         let mut last_members = BTreeMap::new();
         self.values.reverse();

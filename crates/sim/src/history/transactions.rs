@@ -13,7 +13,7 @@ pub struct TransactionAttempt {
     pub instance: usize,
     /// When it began.
     pub began_at: Duration,
-    /// When the program first called `commit`, or decided for a commit in two phases.
+    /// When the program first called `commit`, or decided to commit in a two-phase commit.
     pub commit_called_at: Option<Duration>,
     /// The result that the client has reported.
     pub is_committed: Option<bool>,
@@ -44,7 +44,7 @@ pub struct OutputRecord {
     pub attempt: usize,
     /// The topic to which it was sent.
     pub topic: &'static str,
-    /// The input whose result it is.
+    /// The input record from which this record was computed.
     pub input: Option<InputId>,
     /// The hash of its content.
     pub digest: u64,
@@ -107,7 +107,7 @@ pub struct TransactionHistory {
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
     /// What the settings allow.
     pub rules: TransactionRules,
-    /// Until this time, each `TransactSession` ends at once, as in a deployment of all instances.
+    /// No `TransactSession` runs until this time. This simulates a deployment that stops all instances.
     pub stopped_until: Duration,
     /// The machines of the writers.
     pub writers: Vec<u32>,

@@ -1,4 +1,4 @@
-//! [`Observer`]: gets each change of a replica at once, and fills the archive.
+//! [`Observer`]: is called synchronously for each change of a replica, and copies committed batches into the history's archive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl Observer {
             return;
         }
         let history = &mut *sim.history();
-        // The high watermark of a damaged log may lie behind a gap.
+        // A damaged log may have a gap below its high watermark, so do not assume that it has any committed record.
         let committed =
             if history.cluster.damaged_brokers.contains(&broker) { 0 } else { view.high_watermark };
         let is_after_damage = history.cluster.damaged_brokers.contains(&broker)
@@ -81,7 +81,7 @@ impl Observer {
                 < archived.end_offset;
             archived.may_miss_tombstones |= has_lagged && !keeps_tombstones;
         }
-        // A removal is judged by the size of the log at its time, and not by what a later crash has left of it.
+        // Record the removal now, with the current size of the log, because a later crash may shrink the log.
         if has_new_start {
             change.note_removal(archived, is_after_damage);
         }
@@ -100,8 +100,9 @@ impl Observer {
 
 /// Handles a leader's report that it cannot check the sequence numbers of a batch.
 ///
-/// The report becomes an excuse only if the producer has written here before, and the leader was entitled to forget that. A leader that
-/// forgets a producer without a cause has a bug, and the duplicates that follow must fail the seed.
+/// Handles a leader's report that it does not know a producer. The checkers tolerate the resulting duplicates only if the producer has
+/// written to this partition before, and the leader had a valid reason to drop its state. A leader that forgets a producer without a cause
+/// has a bug, and the duplicates that follow must fail the seed.
 pub(super) fn note_forgotten_producer(
     sim: &Sim,
     view: &ReplicaView,
@@ -127,7 +128,7 @@ pub(super) fn note_forgotten_producer(
         history.cluster.producer_id_expiration.map_or(i64::MAX, |time| time.as_millis() as i64);
     let is_removed =
         |header: &&BatchHeader| history.may_be_removed(topic_id, partition, header.last_offset(), at);
-    // The archive lacks batches above the high watermark. If this one is among them, the original has the same timestamps.
+    // The archive lacks batches above the high watermark. If `batch` is a retry of such a batch, it has the same timestamps, so use those.
     let uncommitted = (view.high_watermark < offset).then_some(batch);
     let mut candidates = forgotten.iter().copied().chain(uncommitted);
     let cause = if candidates.any(|header| now_ms - header.max_timestamp >= expiration_ms) {
@@ -203,7 +204,7 @@ impl Change<'_> {
         }
     }
 
-    /// Handles a change of a leader. `before` is `None` if it has just taken over.
+    /// Archives what a leader has newly committed. `before` is its previous state, or `None` if it has just become the leader.
     fn note_commits(&self, before: Option<ReplicaView>, replicas: &mut Replicas, archived: &mut ArchivedLog) {
         let high_watermark = self.view.high_watermark;
         if self.view.leader_epoch < archived.leader_epoch {
@@ -258,9 +259,9 @@ impl Change<'_> {
                 replica.complete_below = replica.complete_below.map(|_| offset);
             }
         }
-        // Otherwise the leader may count with other replicas than the controller, or bring back lost records.
+        // Skip the check for a stale leader, whose ISR may differ from the controller's, and for lost records that have reappeared.
         let mut lost = archived.losses.iter().flat_map(|loss| &loss.batches);
-        // A log that has lost its first segment has the high watermark at its new start. That commits no record.
+        // Also skip it if the high watermark has only jumped to a new log start offset, which commits no record.
         if assigned.leader_epoch == self.view.leader_epoch
             && offset > self.view.log_start_offset
             && lost.all(|batch| batch.header().next_offset() != offset)
@@ -288,7 +289,7 @@ impl Change<'_> {
             offset = read.next_offset;
             batches.extend(RecordBatches::new(read.records).flatten());
         }
-        // DeleteRecords may put the start into a batch.
+        // DeleteRecords may move the log start offset into the middle of a batch.
         batches.retain(|batch| batch.header().base_offset >= from || from <= self.view.log_start_offset);
         batches
     }

@@ -124,12 +124,12 @@ pub(super) fn is_of_existing_topic(cluster: &ClusterState, topic: &str, offset: 
 enum Retention {
     /// Offsets do not expire, because members of the group may still use them.
     Never,
-    /// When the last member left, in milliseconds since the epoch, or at a later commit. (Kafka ignores later
-    /// commits.)
+    /// Retention starts when the last member left, which is given in milliseconds since the epoch. A later commit restarts it, unlike in
+    /// Kafka.
     Since(i64),
-    /// At each offset's commit.
+    /// Retention starts when each offset is committed.
     FromCommit,
-    /// At each offset's commit. Offsets of topics to which members subscribe do not expire.
+    /// Retention starts when each offset is committed. Offsets of topics to which members subscribe do not expire.
     FromCommitUnless(BTreeSet<String>),
 }
 

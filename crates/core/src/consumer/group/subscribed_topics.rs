@@ -155,7 +155,8 @@ impl SubscribedTopics {
         reported != self.refused
     }
 
-    /// Keeps named topics in the metadata, even if this member reads none of their partitions. Returns whether that was due.
+    /// Keeps named topics in the metadata, even if this member reads none of their partitions. This is done periodically, and the result is
+    /// false if it is not due yet.
     pub(super) fn touch(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         if now < self.touch_at {
             return false;

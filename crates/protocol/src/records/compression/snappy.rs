@@ -15,7 +15,7 @@ thread_local! {
 /// "\x82SNAPPY\0", the version, and the oldest compatible version.
 const HEADER: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
-/// The start of the header. It marks another header in the middle of joined streams.
+/// The first bytes of the header. If several streams were concatenated, they also appear in the middle of the input.
 const MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
 
 /// The block size of snappy-java.

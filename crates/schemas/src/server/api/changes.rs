@@ -60,7 +60,7 @@ impl<'a> Call<'a> {
         // Like Confluent's registry, this checks the default values of an Avro schema only if the request asks for normalization.
         if (normalizes || content.format() != Format::Avro)
             && let Err(error) = on_parser_thread(content.format(), || parsed.codec().check())
-            // Clients in other languages have the keywords and patterns that our validator lacks.
+            // Accept keywords and patterns that our validator lacks, because clients in other languages may support them.
             && error.kind() != ErrorKind::Unsupported
         {
             return Err(error.into());
@@ -75,7 +75,7 @@ impl<'a> Call<'a> {
             Some(_) if !normalizes && content.schema.contains([';', '{']) => {}
             Some(text) => {
                 text.clone_into(&mut content.schema);
-                // A descriptor can have names that no text can have.
+                // Parse the printed text, to reject a descriptor with names that are invalid in a `.proto` file.
                 parsed = self.state.parse(&content)?;
             }
         }
@@ -152,7 +152,7 @@ impl<'a> Call<'a> {
         Ok(Outcome::new(&describe(&entry)?, [entry.key().record(Some(json!(entry)))]))
     }
 
-    /// A schema that another subject has keeps its id and its text.
+    /// Creates the next version of a subject. If the schema is already registered under another subject, its id and text are reused.
     fn new_entry(
         self,
         subject: &str,
@@ -210,7 +210,7 @@ impl<'a> Call<'a> {
         Ok(body)
     }
 
-    /// Returns the reasons for the newest version that does not fit the candidate, at the subject's level.
+    /// Checks the candidate at the subject's compatibility level. Returns why it conflicts with the newest incompatible version.
     fn incompatibilities(
         self,
         subject: &str,
@@ -309,7 +309,7 @@ impl<'a> Call<'a> {
         Ok(Outcome::new(&deleted.iter().map(|entry| entry.version).collect(), records))
     }
 
-    /// Without a version, it checks all of the subject.
+    /// Fails if another schema refers to this version, or to any version of the subject if `version` is `None`.
     fn check_unused(self, subject: &str, version: Option<i32>) -> ApiResult<()> {
         let mut references = self.state.entries(false).flat_map(|entry| &entry.content.references);
         let used = references
