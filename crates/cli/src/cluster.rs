@@ -93,7 +93,7 @@ impl Cluster {
         let is_first_use = dir == Path::new(data_dir::DEFAULT) && !dir.exists();
         let found = start_or_join(dir).await?;
         if is_first_use {
-            // The user may have forgotten -b.
+            // Say so, because the user may have forgotten -b.
             say(&format!(
                 "created {} for the embedded broker (use -b HOST:PORT for an existing cluster)",
                 dir.display()

@@ -164,7 +164,7 @@ async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) 
         );
     }
     let schema = read(registry, args).await?;
-    // Some registries do not parse the schema for a subject without versions.
+    // Parse the schema here, because some registries do not parse the schema for a subject without versions.
     registry
         .parse(&schema)
         .await

@@ -110,7 +110,7 @@ async fn describe_producers(admin: &Admin, args: &ProducersArgs) -> anyhow::Resu
     Ok((producers.collect(), outcome))
 }
 
-/// A transaction hangs if it is old, and no coordinator has the partition in a transaction of its producer.
+/// Finds hanging transactions: old ones that are open in a partition, although no coordinator lists that partition for their producer.
 async fn find_hanging(
     admin: &Admin,
     args: &ProducersArgs,

@@ -96,7 +96,7 @@ async fn start_in_memory(brokers: u16, port: Option<u16>) -> anyhow::Result<Embe
     let builder =
         EmbeddedCluster::builder().brokers(brokers.into()).listen((Ipv4Addr::LOCALHOST, port).into());
     let builder = builder.configure(|config| {
-        // Only then does the fault `fsync-fails` show.
+        // Sync each batch, so that the fault `fsync-fails` has a visible effect.
         config.fsync = FsyncPolicy::EveryBatch;
         config.replica_lag_time_max = REACTION_TIME;
         config.leader_imbalance_check_interval = REACTION_TIME;

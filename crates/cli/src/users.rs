@@ -42,7 +42,7 @@ pub(crate) async fn run(global: &Global, command: &UsersCommand) -> anyhow::Resu
 fn read_password(argument: Option<&PasswordArg>) -> anyhow::Result<String> {
     let password = match argument {
         Some(PasswordArg(text)) => resolve(text).map_err(|error| usage_error(in_one_line(&error)))?,
-        // A terminal would show the password.
+        // Do not read from a terminal, which would show the password.
         None if io::stdin().is_terminal() => String::new(),
         None => {
             io::stdin().lines().next().transpose().context("cannot read the password")?.unwrap_or_default()
@@ -76,7 +76,7 @@ async fn list(admin: &Admin, as_json: bool) -> anyhow::Result<Outcome> {
 }
 
 async fn add(admin: &Admin, user: &UserArgs, password: &str, iterations: u16) -> anyhow::Result<Outcome> {
-    // A request can change only one credential of a user.
+    // A request can change only one credential of a user, so send one for each mechanism.
     for mechanism in
         user.mechanism.map_or(vec![ScramMechanism::Sha256, ScramMechanism::Sha512], |only| vec![only])
     {

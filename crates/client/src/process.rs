@@ -64,6 +64,6 @@ fn count_forks() {
     }
 
     static HOOK: std::sync::Once = std::sync::Once::new();
-    // This fails only without memory.
+    // This fails only if the process is out of memory.
     HOOK.call_once(|| _ = pthread_atfork(None, None, Some(count)));
 }

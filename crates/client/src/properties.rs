@@ -106,7 +106,7 @@ pub fn read(path: impl AsRef<Path>) -> Result<Vec<(String, String)>> {
     // Java reads such files as ISO 8859-1, but most files are UTF-8 today.
     let text = String::from_utf8(bytes)
         .unwrap_or_else(|error| error.into_bytes().iter().map(|&b| char::from(b)).collect());
-    // Editors on Windows write a byte order mark, which would become a part of the first name.
+    // Remove a leading byte order mark. Editors on Windows write a byte order mark, which would become a part of the first name.
     milena_settings::properties::parse(text.trim_start_matches('\u{feff}'))
         .map_err(|error| unreadable(&source, &error))
 }

@@ -59,7 +59,7 @@ impl ReceiveBuffer {
         if frame.len() > READ_CHUNK && self.bytes.is_empty() {
             self.ring.push_back(mem::take(&mut self.bytes));
         }
-        // A slice would keep the whole chunk, and the next read would need a new one.
+        // Copy a small frame. A slice would keep the whole chunk, and the next read would need a new one.
         Ok(Some(if frame.len() <= READ_CHUNK { Bytes::copy_from_slice(&frame) } else { frame }))
     }
 
@@ -67,7 +67,7 @@ impl ReceiveBuffer {
         // A buffer can reclaim more than its unused end only if its frame was dropped.
         let free = self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
         let free = free.and_then(|index| self.ring.remove(index));
-        // With the surplus, the buffer also fits a slightly larger frame.
+        // Allocate a little extra, so that the buffer can be reused for a slightly larger frame.
         free.filter(|buffer| (capacity..=capacity.saturating_mul(2)).contains(&buffer.capacity()))
             .unwrap_or_else(|| BytesMut::with_capacity(capacity + capacity / 4))
     }

@@ -28,7 +28,8 @@ pub(crate) fn inject(record: &Record<'_>) -> Option<Headers> {
         }
         let own = record.forwarded_headers.cloned().unwrap_or_default().with(record.headers);
         let all: Vec<RecordHeader> = own.iter().collect();
-        // A forwarded record has the context of its sender, and some readers take the first header with a key.
+        // Remove the old trace headers. A forwarded record has the context of its sender, and some readers take the first header with a
+        // key.
         let kept = all.iter().filter(|header| !propagator.fields().any(|field| header.key == field));
         let kept: Option<Vec<_>> = kept
             .map(|header| Some(Header { key: header.key.as_str().ok()?, value: header.value.as_deref() }))

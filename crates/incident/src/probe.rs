@@ -59,7 +59,7 @@ impl View {
         touched.map(|(partition, _)| *partition).collect()
     }
 
-    /// If brokers have left the cluster since `before`, and all partitions have leaders again: these brokers.
+    /// Returns the brokers that have left the cluster since `before`, once all partitions have leaders again.
     pub(crate) fn has_moved_from(&self, before: &Self) -> Option<BTreeSet<i32>> {
         let gone: BTreeSet<i32> =
             before.brokers.keys().filter(|id| !self.brokers.contains_key(id)).copied().collect();

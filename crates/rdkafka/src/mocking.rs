@@ -331,7 +331,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
         // Kafka chooses the partition with Java's `String.hashCode`.
         let hash =
             id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
-        // The search for the coordinator creates the topic.
+        // Looking up a coordinator makes the cluster create the internal topic.
         let target = Target::Coordinator(CoordinatorKey { coordinator_type, id: id.into() });
         let metadata = self.0.call(async |admin| {
             admin.send_request(target, metadata_request(Some(vec![topic.to_owned()]))).await

@@ -26,7 +26,7 @@ struct Waiters {
 impl Waiters {
     /// Adds a waker. Returns the removed ones, which the caller must wake.
     fn add(&mut self, waker: &Waker, clock: impl FnOnce() -> Instant) -> Vec<Waker> {
-        // A duplicate only wakes a task twice. Searching all of many waiters would be slow.
+        // Search only the most recent wakers, because searching all would be slow. A missed duplicate just wakes a task twice.
         if self.wakers.iter().rev().take(DUPLICATE_SEARCH).any(|known| known.will_wake(waker)) {
             return Vec::new();
         }
@@ -134,7 +134,7 @@ pub(crate) fn block_on<F: Future>(deadline: Option<Instant>, future: F) -> Optio
     thread_local!(static WAKER: Arc<ThreadWaker> = ThreadWaker::new());
     let thread = WAKER.try_with(Arc::clone).unwrap_or_else(|_| ThreadWaker::new());
     let waker = Waker::from(Arc::clone(&thread));
-    // The calling task may have used up its budget, and tokio cannot renew it while this blocks.
+    // Turn off tokio's cooperative scheduling. The calling task may have used up its budget, and tokio cannot renew it while this blocks.
     let mut future = pin!(tokio::task::unconstrained(future));
     loop {
         let wakes = thread.wakes.load(Ordering::SeqCst);

@@ -70,7 +70,8 @@ impl JsonDecoder {
                 let printed = known.and_then(|known| {
                     let schema = known.parsed.as_ref().map_err(Error::clone)?;
                     let printed = print_framed(schema, &framed, None, out)?;
-                    // A key that is a big-endian number can begin like the id of any schema.
+                    // A key that is a big-endian number can begin like the id of any schema, so require that the schema uses up all its
+                    // bytes.
                     let info = if part == Part::Key { whole(printed)? } else { printed.0 };
                     Ok(SchemaInfo { id: known.number, ..info })
                 });
@@ -104,7 +105,7 @@ impl JsonDecoder {
     }
 }
 
-/// Also returns the number of unread bytes.
+/// Prints the data as JSON, and also returns the number of unread bytes.
 fn print(
     schema: &ParsedSchema,
     message: &[i32],

@@ -132,7 +132,7 @@ impl Display for Error {
 }
 
 impl std::error::Error for Error {
-    /// A processor finds this source, and then does not count the attempt.
+    /// Marks an outage of the registry, so that a processor does not count the failed attempt against the record.
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         self.is_unavailable().then_some(&Unavailable)
     }

@@ -261,7 +261,8 @@ fn is_loopback(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// Only `https:` URLs use a proxy: it could read the credentials in the others. The error omits the value, which can have a password.
+/// Returns the proxy for a URL. Only `https:` URLs use one, because a proxy could read the credentials in plain HTTP. An error omits the
+/// proxy's URL, which can contain a password.
 fn proxy_for(url: &Uri) -> Result<Option<Intercept>> {
     let value = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let variable = |name: &str| value(name).or_else(|| value(&name.to_lowercase()));
@@ -300,7 +301,7 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
         .iter()
         .any(|name| response.headers().contains_key(name));
     let is_end = |error: &io::Error| !has_length && error.kind() == io::ErrorKind::UnexpectedEof;
-    // A buffer that grows would leave copies of a token behind.
+    // Collect the parts separately, because a growing buffer would leave copies of a token in freed memory.
     let (mut parts, mut size) = (Vec::new(), 0);
     while let Some(frame) = response.frame().await {
         let data = match frame {

@@ -32,7 +32,7 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
     Ok(Secret::new([&input, ".", signature.expose()].concat()))
 }
 
-/// TLS writes the two numbers of an ECDSA signature in DER. A JWT has them in 32 bytes each (RFC 7518).
+/// Converts an ECDSA signature from DER, which TLS uses, to the two numbers of 32 bytes that a JWT needs (RFC 7518).
 fn fixed_size_signature(der: &[u8]) -> Option<Vec<u8>> {
     use der::Decode;
     use der::asn1::UintRef;

@@ -107,7 +107,7 @@ impl SaslServerAuthenticator {
 
     /// Decides on the next frame, which comes without its length.
     pub fn receive(&mut self, frame: &Bytes, context: &LoginContext<'_>) -> LoginStep {
-        // Only a step that succeeds sets another state.
+        // The state stays `Failed` unless the step succeeds.
         let step = match std::mem::replace(&mut self.state, LoginState::Failed) {
             LoginState::Handshake { allows_api_versions } => {
                 self.receive_handshake(frame, allows_api_versions)

@@ -40,7 +40,7 @@ impl CertificateAuthority {
     /// # Errors
     /// If this build has no TLS for this CPU.
     pub fn new() -> Result<Self> {
-        // With equal names, a certificate of another CA would look like one with a bad signature.
+        // Give each CA a unique name. With equal names, a certificate of another CA would look like one with a bad signature.
         let subject = format!("CN=Milena test CA {:08x}", u32::from_le_bytes(random_bytes()));
         let mut params = params(&subject, &[], default_validity())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

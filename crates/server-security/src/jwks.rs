@@ -119,7 +119,7 @@ impl JsonWebKey {
     }
 }
 
-/// Some identity providers write `null` for a field that they do not set.
+/// Whether a key may be used to verify signatures. Some identity providers write `null` for a field that they do not set.
 fn allows_verification(key_ops: &Value) -> bool {
     key_ops.is_null()
         || key_ops.as_array().is_some_and(|operations| operations.iter().any(|name| name == "verify"))
@@ -138,7 +138,7 @@ fn has_roca_fingerprint(modulus: &[u8]) -> bool {
 /// Encodes two unsigned numbers as a DER sequence: the form of an RSA key and of an ECDSA signature.
 fn der_integers(numbers: [&[u8]; 2]) -> Vec<u8> {
     let numbers: Result<Vec<_>, _> = numbers.into_iter().map(UintRef::new).collect();
-    // An empty result verifies nothing.
+    // If the encoding fails, the empty result makes the verification fail.
     numbers.and_then(|numbers| numbers.to_der()).unwrap_or_default()
 }
 

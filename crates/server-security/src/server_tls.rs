@@ -60,7 +60,7 @@ impl ServerTls {
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         if client_auth != SslClientAuth::None {
-            // A resumed session would outlive the client's certificate.
+            // Turn off session resumption, because a resumed session would outlive the client's certificate.
             config.session_storage = Arc::new(NoServerSessionStorage {});
         }
         Ok(Self { config: Arc::new(config), mapper })

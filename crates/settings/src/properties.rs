@@ -76,7 +76,7 @@ fn split(setting: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS))
 }
 
-/// An escape is one unit of UTF-16, so a character such as an emoji takes two of them.
+/// Replaces the escapes in a key or a value. An escape is one unit of UTF-16, so a character such as an emoji takes two of them.
 fn unescape(text: &str) -> Option<String> {
     let mut units = Vec::with_capacity(text.len());
     let mut chars = text.chars();

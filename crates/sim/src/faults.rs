@@ -226,7 +226,7 @@ impl Fault {
                 sleep(lasts).await;
                 with(sim, broker, |host| host.set_stale(None));
                 if staleness == Staleness::Deaf {
-                    // Only a new session brings all metadata.
+                    // Restart the broker, because only a new session makes the controller send all metadata.
                     down(sim, broker, Ending::Killed { is_abrupt: false }, ms(100)).await;
                 }
             }

@@ -44,7 +44,7 @@ impl AccountGuard {
         Self { before: CHARGED.replace(account.0) }
     }
 
-    /// For the simulation's own data.
+    /// Charges allocations to no client. Use it for the simulation's own data.
     pub(crate) fn to_nobody() -> Self {
         Self::to(Account(0))
     }

@@ -170,7 +170,7 @@ impl Run {
         let config = sim.hosts[0].config();
         sim.history().cluster.offsets_retention = Some(config.groups.offsets_retention);
         sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
-        // The controller learns of the last broker.
+        // Give the controller time to learn of the last broker.
         sleep(Duration::from_millis(200)).await;
         let created_by = Instant::now() + RECOVERY_TIMEOUT;
         if !topics::create(&sim, TOPIC, sim.plan.partitions, &sim.plan.cluster.topic_settings, created_by)

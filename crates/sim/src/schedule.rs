@@ -51,7 +51,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
     {
         let sim = Arc::clone(sim);
         tokio::spawn(async move {
-            // Some connections are still being opened.
+            // Break them once more, because some connections were still being opened.
             sleep(secs(2)).await;
             break_client_connections(&sim);
         });

@@ -286,7 +286,7 @@ impl World for BrokerEnvironment {
 
     fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader) {
         match self.0.host(broker) {
-            // The broker still runs until the monitor notices, but nothing that it does may be seen.
+            // The broker keeps running until the monitor notices the power cut, so hide everything that it does until then.
             Some(host) if host.disk.is_powered_off() => self.0.network.host_dies(host.machine()),
             _ => self.0.observer.lock().observe(&self.0, broker, replica, log),
         }

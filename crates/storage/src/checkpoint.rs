@@ -177,7 +177,7 @@ impl MetaProperties {
         }
         Ok(Some(Self {
             cluster_id: get("cluster.id").ok_or_else(|| corrupt("cluster.id"))?.to_owned(),
-            // The name in version 0.
+            // Version 0 of the file calls it `broker.id`.
             node_id: get("node.id")
                 .or_else(|| get("broker.id"))
                 .and_then(|id| id.parse().ok())

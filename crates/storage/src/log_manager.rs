@@ -450,7 +450,8 @@ impl LogManager {
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
             match compact(&handle, cleanable, now_ms) {
-                // The high watermark of a follower can be in the middle of the first dirty batch. Another pass would be the same.
+                // Skip a log whose pass made no progress. The high watermark of a follower can be in the middle of the first dirty batch.
+                // Another pass would be the same.
                 Ok(true) if handle.log().lock().first_dirty_offset() <= cleanable.first_dirty => {
                     skipped.insert(name.clone());
                 }
@@ -539,7 +540,8 @@ impl LogManager {
         }
     }
 
-    /// A corrupt checkpoint loses no data: recovery takes longer, and a few deleted records may reappear.
+    /// Reads a checkpoint, and ignores it if it is corrupt. That loses no data: recovery takes longer, and a few deleted records may
+    /// reappear.
     fn read_checkpoint(&self, name: &str) -> BTreeMap<TopicPartition, i64> {
         read_offsets(&*self.fs, &self.dir.join(name)).unwrap_or_else(|error| {
             tracing::warn!(%error, "ignoring the checkpoint: the logs are recovered from their start");

@@ -215,7 +215,7 @@ impl EmbeddedClusterBuilder {
         check_owner(&fs, &dir, if self.is_secured { &SECURED_FILES } else { &[] }).await?;
         let data_dir = lock_with_retries(&log_files().wrap(fs.clone()), &dir).await?;
         let prepared = blocking(move || self.prepare(&fs, data_dir)).await;
-        // A function of `configure` may have panicked.
+        // Pass on a panic from a closure that was given to `configure`.
         let prepared = prepared.map_err(|error| {
             error.try_into_panic().map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
         });

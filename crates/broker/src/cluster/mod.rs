@@ -164,7 +164,8 @@ impl EmbeddedCluster {
             return None;
         }
         let with_dir = i32::try_from(count_brokers(&*fs, dir)).unwrap_or(i32::MAX);
-        // A broker whose directory is lost still has replicas. The start reports a state that cannot be read.
+        // Read the saved state, because a broker whose directory is lost still has replicas there. If the state is unreadable, the start
+        // reports that later.
         let state = RegistryStore::new(fs, dir, CLUSTER_REGISTRY_FILE).load().ok().flatten();
         let partitions =
             state.iter().flat_map(|state| state.cluster.topics.values()).flat_map(|topic| &topic.partitions);
@@ -389,7 +390,7 @@ impl EmbeddedCluster {
             async move { controller.create_topics(topics, false, WAIT_TIMEOUT).await }
         })
         .await?;
-        // The controller waits for its requests to other brokers. But it, or a leader, may have died meanwhile.
+        // Wait until the topic is served. The controller has waited for the other brokers, but it or a leader may have died meanwhile.
         let served = self.wait("", |cluster| cluster.is_ready(name)).await;
         served.map_err(|error| match error {
             ClusterError::TimedOut { waited, .. } => {

@@ -356,7 +356,7 @@ fn read_records(
         }
         for record in batch.records(MAX_BATCH_INFLATED)? {
             let Record { offset, timestamp, key, value, headers } = record?;
-            // After DeleteRecords, the log can start inside of a batch.
+            // Skip deleted records, because DeleteRecords can move the log start offset into the middle of a batch.
             if offset >= start {
                 records.push(StoredRecord { partition, offset, timestamp, key, value, headers });
             }

@@ -63,7 +63,7 @@ impl ClusterRuntime {
 
 impl Drop for ClusterRuntime {
     fn drop(&mut self) {
-        // A plain drop would panic in async code, and wait for a disk that hangs.
+        // Shut down in the background. A plain drop would panic in async code, and wait for a disk that hangs.
         if let Some(own) = self.own.take() {
             own.shutdown_background();
         }

@@ -112,7 +112,7 @@ impl SecuredSetup {
             read => SecretBytes::new(read.map_err(BrokerError::io(&path))?.into()),
         };
         serde_json::from_slice(json.expose()).map(Some).map_err(|error| {
-            // The parser's text may quote a password.
+            // Report only the line number, because the parser's message may quote a password.
             let reason = format!(
                 "line {} is invalid: delete the file and start the secured cluster again to generate new \
                  passwords",

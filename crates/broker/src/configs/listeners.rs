@@ -115,7 +115,8 @@ impl DeclaredListeners {
         self.inter_broker_name.as_deref().or(self.inter_broker_protocol.as_deref())
     }
 
-    /// Checks that the names in the settings belong to `listeners`. `only_for_brokers` is one more name.
+    /// Checks that the names in the settings belong to `listeners`. `only_for_brokers` is an additional listener name that is also
+    /// accepted.
     pub(super) fn validate(
         &self,
         listeners: &[ListenerConfig],

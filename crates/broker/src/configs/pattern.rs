@@ -24,7 +24,7 @@ pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, String> {
         RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build().map_err(|error| error.to_string())
     };
     let pattern = translate(pattern)?;
-    // The parentheses below would make `a)(b` valid.
+    // Compile the pattern alone first, because the parentheses below would make `a)(b` valid.
     let alone = compile(&pattern)?;
     // With the flag `x`, which RE2 lacks, a comment in the pattern can hide a capturing group from `translate`.
     if alone.captures_len() > 1 {

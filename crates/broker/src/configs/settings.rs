@@ -171,7 +171,7 @@ impl BrokerConfig {
             checked.map_err(BrokerError::InvalidConfig)?;
             let value = if is_secret_setting(name) { "" } else { value.trim() };
             self.stored.insert(name.to_owned(), value.to_owned());
-            // The broker has no such controller, but it keeps these listeners closed.
+            // This setting is not reported as ignored, because it does have an effect: these listeners stay closed.
             if name != "controller.listener.names" {
                 self.ignored_settings.insert(name.to_owned());
             }

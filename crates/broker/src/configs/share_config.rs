@@ -212,7 +212,7 @@ impl ShareConfig {
     ) -> ShareGroupSettings {
         let mut own = ShareGroupSettings::default();
         for (name, value) in overrides {
-            // The values were checked before they were saved.
+            // The values were checked before they were saved, so errors can be ignored here.
             own.set_value(name, value);
         }
         let mut bounded = self.bounded();

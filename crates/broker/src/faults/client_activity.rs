@@ -106,7 +106,8 @@ impl ClientTable {
             .collect()
     }
 
-    /// False until the first call of [`status`](Self::status), so that other clusters do not pay for the measurement.
+    /// False until the first call of [`status`](Self::status), so that a cluster whose status nobody reads does not pay for the
+    /// measurement.
     pub(crate) fn is_measuring(&self) -> bool {
         self.is_measuring.load(Ordering::Relaxed)
     }

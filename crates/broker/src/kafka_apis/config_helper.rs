@@ -117,7 +117,7 @@ impl<'a> ConfigHelper<'a> {
         let mode = UpdateMode::of(name);
         let mut entry =
             Entry { read_only: mode == UpdateMode::ReadOnly, ..without_value(name, config_type, doc) };
-        // An unknown setting may be the password of a plug-in.
+        // An unknown setting may be the password of a plug-in, so hide its value.
         if mode == UpdateMode::Unknown || is_secret_setting(name) {
             (entry.is_sensitive, entry.config_type) = (true, PASSWORD);
         }
@@ -288,7 +288,7 @@ pub(super) fn warn_of_ignored_changes<'a>(
     names: impl Iterator<Item = &'a String>,
 ) {
     let (kind, scope) = match resource_type {
-        // The controller warns of the settings of topics.
+        // For topics, the controller logs the warning.
         BROKER => ("broker", SettingScope::Broker),
         GROUP => ("group", SettingScope::Group),
         _ => return,

@@ -114,7 +114,7 @@ async fn respond(
         response.responses.retain(|_| context.version() < TOPIC_ID_VERSION);
         return Ok((context.reply(response)?, None));
     }
-    // The request may be large, and the wait may take minutes.
+    // Free the request now, because it may be large and the wait may take minutes.
     drop(request);
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
     if throttle_time_ms > 0 {
@@ -688,7 +688,7 @@ fn error_response(request: &FetchRequest, code: ErrorCode) -> FetchResponse {
             ..Default::default()
         }),
     });
-    // A request within a session may contain no partitions.
+    // A request within a session may contain no partitions, so the error then goes into the top-level field.
     let error_code = if responses.is_empty() { code } else { ErrorCode::NONE };
     FetchResponse { error_code, responses, ..Default::default() }
 }

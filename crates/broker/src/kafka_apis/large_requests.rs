@@ -52,7 +52,7 @@ impl LargeRequests {
     async fn drive<T: Send + 'static>(&self, mut work: BoxFuture<'static, T>) -> Result<T, CloseReason> {
         let woken = Arc::new(Woken::default());
         loop {
-            // The semaphore is never closed.
+            // This cannot fail, because the semaphore is never closed.
             let permit = self.permits.clone().acquire_owned().await.ok();
             let waker = Waker::from(woken.clone());
             let step = blocking(move || {

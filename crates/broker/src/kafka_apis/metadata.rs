@@ -100,7 +100,7 @@ async fn auto_create(
                 "automatically created a topic because a client requested its metadata"
             );
         }
-        // Another request has created the topic in the meantime.
+        // TOPIC_ALREADY_EXISTS is not a failure: another request has created the topic in the meantime.
         !code.is_ok() && *code != ErrorCode::TOPIC_ALREADY_EXISTS
     });
     responses.into_iter().chain(refused).collect()

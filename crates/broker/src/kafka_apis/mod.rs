@@ -287,7 +287,7 @@ impl KafkaApis {
         // Requests of other brokers never wait for clients' requests.
         let is_large = !context.session.is_broker
             && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
-        // The name of the library comes with ApiVersions.
+        // Do not record ApiVersions here, because the name of the client's library is known only after this request.
         if row.api != ApiKey::ApiVersions
             && let Some(recorder) = context.recorder()
         {

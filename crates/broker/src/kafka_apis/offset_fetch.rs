@@ -202,7 +202,7 @@ fn all(rights: &Rights, offsets: &FetchedOffsets) -> Vec<RequestedTopic> {
     requested.collect()
 }
 
-/// `topic_id` is the one in the request, if that has ids.
+/// Returns the response for one partition. `topic_id` is set if the request identifies topics by id.
 fn offset_of(
     offsets: &FetchedOffsets,
     topic: &str,
@@ -244,7 +244,7 @@ fn none(partition_index: i32) -> OffsetFetchResponsePartitions {
 /// The response to a request that fails as a whole.
 fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchResponse {
     if request.groups.is_empty() {
-        // The first versions have no error code for the whole request.
+        // The first versions have no error code for the whole request, so repeat the error for each partition.
         let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| OffsetFetchResponseTopic {
             name: topic.name.clone(),
             partitions: each(&topic.partition_indexes, |index| OffsetFetchResponsePartition {

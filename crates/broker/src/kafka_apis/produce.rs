@@ -82,7 +82,7 @@ async fn append(
     if let Some(quota) = context.quota(QuotaType::Produce) {
         quota.record(context.request_bytes as f64);
     }
-    // The response may come much later, or never.
+    // Apply the throttle now, because the response may come much later, or never.
     context.throttle_response();
     let client =
         context.broker.faults.clients.is_measuring().then(|| Arc::clone(context.client_activity("")));

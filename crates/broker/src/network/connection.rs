@@ -84,7 +84,7 @@ struct Connection<'a> {
 }
 
 impl Drop for Connection<'_> {
-    /// A killed broker drops its connections.
+    /// Records that the broker closed the connection, which covers the case that the broker is killed.
     fn drop(&mut self) {
         self.session.trace.close(false);
     }
@@ -206,7 +206,8 @@ impl<'a> Connection<'a> {
                     continue;
                 }
                 if frame.len() > self.shared.config.max_pipelined_bytes {
-                    // A small request in the same buffer would keep all of it while it waits.
+                    // Move the remaining bytes to a new buffer. Otherwise a small request would keep the whole large buffer in memory while
+                    // it waits.
                     buffer = BytesMut::from(&buffer[..]);
                 }
                 if !self.handle(frame, request_memory.take(), &replies).await? {

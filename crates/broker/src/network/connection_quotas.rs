@@ -133,7 +133,7 @@ impl ConnectionQuotas {
                 );
                 return Some(EvictedConnection { address, reason });
             }
-            // A connection becomes idle without an event.
+            // Wait with a timeout, because no event tells us when a connection becomes idle.
             let _timed_out = timeout(MIN_IDLE / 4, self.closed.notified()).await;
         }
         None
@@ -185,7 +185,7 @@ impl Connections {
             if idle < MIN_IDLE {
                 return None;
             }
-            // The connection may have received a request in the meantime.
+            // The eviction fails if the connection has received a request in the meantime.
             if self.by_number.get(&number)?.activity.evict() {
                 let evicted = self.by_number.remove(&number)?;
                 evicted.task?.abort();

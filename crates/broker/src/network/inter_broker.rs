@@ -239,7 +239,7 @@ impl ConnectionPool {
         let new = || Arc::new(PooledConnections::new(self.connections_per_broker));
         let pooled = Arc::clone(self.brokers.lock().entry(broker.id).or_insert_with(new));
         let exchange = Box::pin(async {
-            // The semaphore is never closed.
+            // This cannot fail, because the semaphore is never closed.
             let _permit = pooled.permits.acquire().await;
             let idle = pooled.idle.lock().pop();
             let mut connection = match idle {
@@ -255,7 +255,7 @@ impl ConnectionPool {
         *pooled.timeout.lock() = timeout;
         if let Err(error) = &response {
             tracing::debug!(broker = broker.id, api = R::API_KEY.name(), %error, "a request to another broker failed");
-            // The other connections are probably broken too.
+            // The other connections are probably broken too, so close them.
             pooled.idle.lock().clear();
         }
         response

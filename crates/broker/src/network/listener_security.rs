@@ -46,7 +46,7 @@ impl ListenerSecurity {
                 return Ok(Self { tls, sasl: sasl.map(Arc::new), broker_login: None });
             }
             let login = BrokerLogin::open(&config.security, listener)?;
-            // The mechanisms, users and session limits of the clients do not count here.
+            // The mechanisms, users and session limits of the clients do not apply to this listener.
             let mut settings = ListenerSettings::default();
             settings.set("sasl.enabled.mechanisms", login.mechanism.name())?;
             Ok(Self { tls, sasl: Some(Arc::new(settings.open_sasl()?)), broker_login: Some(Arc::new(login)) })

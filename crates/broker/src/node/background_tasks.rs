@@ -39,7 +39,7 @@ impl Background {
                 broker.config.flush_offset_checkpoint_interval,
                 broker.clone(),
                 |broker| {
-                    // The logs of a failed directory are recovered from the last checkpoint.
+                    // Do nothing while the directory is offline. The logs of a failed directory are recovered from the last checkpoint.
                     if broker.replica_manager.is_offline() {
                         return;
                     }
@@ -99,7 +99,7 @@ impl Drop for Background {
     }
 }
 
-/// A change of `log.cleaner.backoff.ms` counts from the next pause.
+/// Compacts the logs periodically. A change of `log.cleaner.backoff.ms` takes effect with the next pause.
 async fn clean_logs(broker: Arc<BrokerContext>) {
     if !broker.config.log_cleaner_enable {
         return;

@@ -101,7 +101,7 @@ impl BrokerContext {
             .gauge("OfflineReplicaCount", offline, "Replicas on a failed disk.");
     }
 
-    /// Only the controller reports the cluster, so that the sum over all brokers is right.
+    /// Writes the controller's metrics. Only the controller reports cluster-wide figures, so that the sum over all brokers is right.
     fn write_controller(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
         let view = self.registry.watch().borrow().clone();
         let is_controller = view.controller.is_some_and(|controller| controller.id == self.config.node_id);

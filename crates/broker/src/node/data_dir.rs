@@ -153,7 +153,7 @@ impl DataDir {
             drop(take(logs.join(milena_storage::LOCK_FILE))?);
         }
         let dir = Self { fs: fs.clone(), path: path.to_owned(), _lock: lock };
-        // A killed broker leaves its address file.
+        // Remove the address file that a killed broker may have left.
         dir.remove_announcement()?;
         Ok(dir)
     }

@@ -100,7 +100,8 @@ fn merge(
     Ok(())
 }
 
-/// A field can hold a value that its setting does not accept, such as `Duration::ZERO` or `Duration::MAX`.
+/// Returns the closest value that the setting accepts. A field can hold a value that its setting does not accept, such as `Duration::ZERO`
+/// or `Duration::MAX`.
 fn nearest_valid(name: &str, value: String) -> String {
     match value.parse::<i128>() {
         Ok(number) if BrokerConfig::new("").set(name, &value).is_err() => {

@@ -258,7 +258,8 @@ impl FetchSessionCache {
         true
     }
 
-    /// A follower has one session. An older one is from before a restart of the follower, or from its previous role.
+    /// Removes a follower's earlier sessions, because it needs only one. An older one is from before a restart of the follower, or from its
+    /// previous role.
     fn remove_older_sessions_of(&mut self, client: FetchClient) {
         if client.follower.is_some() {
             let older = self.sessions.iter().filter(|(_, session)| session.client == client);

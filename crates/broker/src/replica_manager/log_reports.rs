@@ -131,7 +131,8 @@ impl ReplicaManager {
     /// Closes all logs, so that the next start finds them intact. Blocking.
     pub(crate) fn close_logs(&self) -> Result<(), StorageError> {
         self.checkpoint_high_watermarks();
-        // The recovery of a failed directory may have truncated logs in this broker epoch.
+        // Do not save the broker epoch if the directory is offline. The recovery of a failed directory may have truncated logs in this
+        // broker epoch.
         self.logs.shutdown_in_epoch((!self.is_offline()).then(|| self.broker_epoch()))
     }
 }

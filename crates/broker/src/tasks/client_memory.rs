@@ -82,7 +82,7 @@ impl ClientMemory {
                 permit.await
             }
         };
-        // The semaphores are never closed.
+        // Acquiring cannot fail, because the semaphores are never closed.
         self.reservation(bytes, is_small, permit.ok())
     }
 
@@ -173,7 +173,7 @@ impl MemoryReservation {
         let wanted = |wait: &LongWaits| {
             wait.small > 0 && is_some(self.small.as_ref()) || wait.large > 0 && is_some(self.large.as_ref())
         };
-        // The sender exists as long as `self`.
+        // This cannot fail, because the sender exists as long as `self`.
         let _wanted = long_waits.wait_for(wanted).await;
     }
 }

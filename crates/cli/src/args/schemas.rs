@@ -214,7 +214,7 @@ impl FromStr for ReferenceArg {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parts = text.split_once('=').filter(|(name, subject)| !name.is_empty() && !subject.is_empty());
         let (name, target) = parts.ok_or("expected NAME=SUBJECT, or NAME=SUBJECT:VERSION")?;
-        // A subject can contain a colon.
+        // A subject can contain a colon, so split at the last one, and only before a number.
         let versioned = target.rsplit_once(':').and_then(|(subject, end)| Some((subject, end.parse().ok()?)));
         let (subject, version) = versioned.unwrap_or((target, Version::Latest));
         Ok(Self { name: name.to_owned(), subject: subject.to_owned(), version })

@@ -110,7 +110,7 @@ fn counts(topic: &TopicSpec) -> (i32, i16) {
     (topic.partitions.unwrap_or(-1), topic.replicas.unwrap_or(-1))
 }
 
-/// A topic that the controller refuses is a mistake of the command line.
+/// Builds the error for `--topic`. If the controller has refused the topic, it is reported as a usage error.
 fn topic_error(topic: &TopicSpec, error: &dyn std::error::Error, is_refused: bool) -> anyhow::Error {
     let reason = format!("cannot create --topic {}: {error}", topic.name);
     if is_refused { usage_error(reason) } else { anyhow!(reason) }

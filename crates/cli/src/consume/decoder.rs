@@ -134,7 +134,7 @@ impl RecordDecoder {
 }
 
 impl PartDecoder {
-    /// A fault of the record goes to `out`. Only a failure of the registry is returned.
+    /// Decodes a key or a value. An error that the record causes is stored in `out`, and only a failure of the registry is returned.
     async fn decode(&mut self, record: &ConsumerRecord, out: &mut DecodedPart) -> milena_schemas::Result<()> {
         out.json.clear();
         (out.schema_id, out.error) = (None, None);

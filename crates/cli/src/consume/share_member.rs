@@ -37,7 +37,7 @@ pub(super) async fn consume(
     printer: Printer<'_>,
     stop: &Stop,
 ) -> anyhow::Result<Outcome> {
-    // Each run that fetches records and then fails costs them a delivery.
+    // Wait for the registry before fetching, because a run that fetches records and then fails uses up one of their delivery attempts.
     if let Some(decoder) = printer.decoder() {
         tokio::select! {
             ready = decoder.wait_for_registry(args.topics()) => ready?,
@@ -64,12 +64,12 @@ fn subscribe(
     args: &ConsumeArgs,
     registry_timeout: Option<Duration>,
 ) -> anyhow::Result<ShareConsumer> {
-    // Each record that is locked but not printed loses one of its deliveries.
+    // Fetch no more than requested, because a record that is locked but not printed loses one of its delivery attempts.
     let limit = args.count.map(|count| count.clamp(1, POLL_RECORDS_MAX).to_string());
     let defaults = limit
         .iter()
         .flat_map(|limit| [("share.acquire.mode", "record_limit"), ("max.poll.records", limit.as_str())]);
-    // The member does not poll while it waits for the registry.
+    // Extend the poll interval, because the member does not poll while it waits for the registry.
     let interval = registry_timeout
         .map(|timeout| (timeout + POLL_INTERVAL_MAX).as_millis().min(i32::MAX as u128).to_string());
     let defaults = defaults.chain(interval.as_deref().map(|interval| ("max.poll.interval.ms", interval)));

@@ -174,7 +174,7 @@ impl Executor {
         if !cleanup.scenarios.is_empty() {
             self.revive_brokers(cluster).await?;
         }
-        // With a fault from before the test, such as a killed broker, the cluster may never recover.
+        // With a fault from before the test, such as a killed broker, the cluster may never recover, so do not wait for it.
         if self.journal.lock().has_active(|_| true) {
             return Ok(());
         }

@@ -67,7 +67,7 @@ pub(super) async fn serve(
     let (mut lines, mut is_open) = (LineReader::new(input, MAX_LINE_BYTES), true);
     while is_open || !session.tasks.is_empty() {
         let response = tokio::select! {
-            // The last line of a watch is its `cancelled`.
+            // Send updates first, so that `cancelled` is the last line of a watch.
             biased;
             Some(update) = updated.recv() => Some(update),
             Some(joined) = session.tasks.join_next_with_id() => session.finish(joined),
@@ -172,7 +172,7 @@ async fn watch(
         let fingerprint = Some(executor.fingerprint(&topic)?);
         if fingerprint != reported || Instant::now() >= due_at {
             let line = response_line(&id, Ok(json!(executor.snapshot(&topic)?)));
-            // The receiver outlives all tasks of its session.
+            // This cannot fail, because the receiver outlives all tasks of its session.
             let _ = updates.send(line).await;
             (reported, due_at) = (fingerprint, Instant::now() + REPORT_INTERVAL);
         }

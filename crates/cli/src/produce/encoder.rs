@@ -36,7 +36,7 @@ impl RecordEncoder {
         args.line_format().with_schemas(self.key.is_some(), self.value.is_some())
     }
 
-    /// Null stays null.
+    /// Encodes the key and the value with their schemas. A null stays null.
     pub(super) fn encode<'a>(&'a mut self, record: &'a LineRecord<'_>) -> Result<KeyAndValue<'a>, LineError> {
         let (mut key, mut value) = (record.key.as_deref(), record.value.as_deref());
         if let (Some(encoder), Some(text)) = (&self.key, key) {
@@ -74,7 +74,7 @@ fn encode_key(
     quoted.clear();
     match str::from_utf8(text).map(|text| serde_json::to_writer(&mut *quoted, text)) {
         Ok(Ok(())) => encoder.encode(quoted, out),
-        // The encoder names the fault.
+        // Let the encoder report what is wrong.
         _ => encoder.encode(text, out),
     }
 }

@@ -49,7 +49,7 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     if end.error.is_none() || end.totals.records() > 0 {
         let mut out = Sink::stdout();
         let report = match &end.commits {
-            // The totals would include the aborted records.
+            // Leave out the totals, which would include the aborted records.
             Some(commits) if end.error.is_some() || end.interrupted => commits.report(false),
             Some(commits) => commits.report(true) + &end.totals.report(&to, took),
             None => end.totals.report(&to, took),
@@ -57,7 +57,7 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
         out.print(|out| std::io::Write::write_all(out, report.as_bytes()))?;
         out.flush()?;
     }
-    // In a transaction, one error fails all records.
+    // Do not list the failures of a transaction, where one error fails all records.
     if end.commits.is_none() {
         for line in end.totals.failures() {
             say(&line);

@@ -147,7 +147,7 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
                 continue;
             }
         };
-        // A producer or a consumer may see the partitions, but usually not the settings.
+        // Tolerate a missing permission: a producer's or a consumer's user can see the partitions, but usually not the settings.
         let configs = match admin.describe_topic_configs(&topic.name).await {
             Ok(configs) => Some(configs.into_iter().filter(|config| !config.is_default).collect::<Vec<_>>()),
             Err(error) if error.kind() == ErrorKind::NotAuthorized => {

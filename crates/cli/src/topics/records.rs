@@ -43,7 +43,8 @@ async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<
         known_ranges(&admin, &select_partitions(&admin, &args.selectors.all()).await?).await?;
     let (column, numbers) = if args.count {
         let mut settings = properties.of(ClientKind::Consumer);
-        // After a reset, the count would be wrong, or would wait for an offset that the log no longer has.
+        // Fail instead of resetting the position. After a reset, the count would be wrong, or would wait for an offset that the log no
+        // longer has.
         settings.push(Property::new("auto.offset.reset", "none"));
         let consumer = client::consumer(cluster, &[client::MISSING_TOPIC_TIMEOUT], &settings)?;
         ("records", count_records(consumer, &logs).await?)

@@ -64,7 +64,7 @@ impl PartitionLag {
             return None;
         }
         let unread = self.end.zip(self.next_offset()).map(|(end, next)| end.saturating_sub(next).max(0));
-        // The lag of a share group leaves out finished records, but it contains deleted ones.
+        // Take the smaller figure: the broker's lag of a share group excludes finished records, but includes deleted ones.
         [self.share_lag, unread].into_iter().flatten().min()
     }
 

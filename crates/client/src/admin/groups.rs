@@ -292,7 +292,7 @@ async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, Gr
     }))
 }
 
-/// Each id comes with whether it is an instance id.
+/// Builds the call that removes members. The flag beside each id is true for an instance id, and false for a member id.
 fn remove_members(group: String, ids: impl IntoIterator<Item = (String, bool)>) -> ItemCall<String, ()> {
     ItemCall::with_inputs(
         ItemRoute::to(Target::group_coordinator(&group), |id| Subject::Other(format!("member `{id}`"))),

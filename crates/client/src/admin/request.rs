@@ -259,7 +259,7 @@ impl<T> AdminRequest<T, DescribeClusterOptions> {
 pub struct ListOffsetsOptions;
 
 impl<T> AdminRequest<T, ListOffsetsOptions> {
-    /// With `ReadCommitted`, a log ends at its first open transaction.
+    /// Sets the isolation level. With `ReadCommitted`, the end of a log is its last stable offset.
     pub fn isolation_level(mut self, level: IsolationLevel) -> Self {
         self.options.is_read_committed = level == IsolationLevel::ReadCommitted;
         self
@@ -303,7 +303,7 @@ impl<K: Ord + fmt::Display, T> PerItem<K, T> {
 }
 
 impl<K, T> PerItem<K, T> {
-    /// For a response that has its results in the order of the request, without the items.
+    /// Pairs results with items by position, for a response that keeps the order of the request and does not name the items.
     pub(super) fn by_position(
         asked: Vec<K>,
         results: impl ExactSizeIterator<Item = Result<T>>,

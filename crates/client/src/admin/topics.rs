@@ -66,14 +66,14 @@ impl NewTopic {
         self
     }
 
-    /// A setting that differs from the broker's default, by its Kafka name.
+    /// Overrides one of the broker's defaults for this topic. `name` is Kafka's name of the setting.
     #[must_use]
     pub fn config(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.configs.push((name.into(), value.into()));
         self
     }
 
-    /// Several such settings.
+    /// Overrides several of the broker's defaults for this topic.
     #[must_use]
     pub fn configs<K: Into<String>, V: Into<String>>(
         mut self,
@@ -264,7 +264,7 @@ impl Admin {
             |topic_names, options| {
                 let request =
                     DeleteTopicsRequest { topic_names, timeout_ms: options.timeout_ms, ..Default::default() };
-                // The later form needs Kafka 2.8, and adds nothing for names.
+                // Stay below the version with topic ids, which needs Kafka 2.8 and has no advantage when deleting by name.
                 Versioned::new(request).at_most(DELETE_WITH_IDS - 1)
             },
             |_, response| {
@@ -411,7 +411,7 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
 
 async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<DescribedTopics> {
     let (mut described, mut cursor) = (DescribedTopics::new(), None);
-    // A request without names would ask for all topics.
+    // Stop when no names are left, because a request without names would ask for all topics.
     while !names.is_empty() {
         let topics = names.iter().cloned().map(|name| TopicRequest { name }).collect();
         let page =

@@ -20,28 +20,28 @@ use super::{AdminRequest, Call, DescribeProducersOptions, PerItem, known, names}
 pub struct TransactionFilter(ListTransactionsRequest);
 
 impl TransactionFilter {
-    /// Only those in one of these states, such as `Ongoing`.
+    /// Lists only the transactions in one of these states, such as `Ongoing`.
     #[must_use]
     pub fn states<T: AsRef<str>>(mut self, states: impl IntoIterator<Item = T>) -> Self {
         self.0.state_filters = names(states);
         self
     }
 
-    /// Only those of these producers.
+    /// Lists only the transactions of these producers.
     #[must_use]
     pub fn producer_ids(mut self, ids: impl IntoIterator<Item = i64>) -> Self {
         self.0.producer_id_filters = ids.into_iter().collect();
         self
     }
 
-    /// Only those that began longer ago than this. Needs Kafka 3.8.
+    /// Lists only the transactions that began longer ago than this. Needs Kafka 3.8.
     #[must_use]
     pub fn older_than(mut self, age: Duration) -> Self {
         self.0.duration_filter = age.as_millis().try_into().unwrap_or(i64::MAX);
         self
     }
 
-    /// Only those whose transactional id matches a regular expression. Needs Kafka 4.1.
+    /// Lists only the transactions whose transactional id matches a regular expression. Needs Kafka 4.1.
     #[must_use]
     pub fn pattern(mut self, pattern: impl Into<String>) -> Self {
         self.0.transactional_id_pattern = Some(pattern.into());

@@ -117,7 +117,8 @@ impl<'a> Diagnosis<'a> {
             diagnosis.check_metadata();
             diagnosis.check_rights();
         } else {
-            diagnosis.skip("metadata, partitions and permissions", "no bootstrap address has returned metadata");
+            diagnosis
+                .skip("metadata, partitions and permissions", "no bootstrap address has returned metadata");
         }
         diagnosis
     }
@@ -399,7 +400,7 @@ impl<'a> Diagnosis<'a> {
         for index in views.iter().take(1).flat_map(|(_, topic)| topic.partitions.keys()) {
             let states =
                 || views.iter().filter_map(|(member, topic)| Some((*member, topic.partitions.get(index)?)));
-            // The leader knows its ISR best.
+            // Prefer the leader's own view, because it knows its ISR best.
             let newest = states().max_by_key(|(member, state)| {
                 let is_leader =
                     state.leader.is_some_and(|id| member.visit.identities.get(&id) == Some(&true));

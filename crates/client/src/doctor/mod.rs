@@ -63,7 +63,7 @@ pub struct Doctor {
 }
 
 impl Doctor {
-    /// `cluster` is a list of addresses, such as `host:port,host:port`, or a [`ClientConfig`].
+    /// Prepares the checks of a cluster. `cluster` is a list of addresses, such as `host:port,host:port`, or a [`ClientConfig`].
     pub fn new(cluster: impl Into<ClientConfig>) -> Self {
         let settings = cluster.into().into_settings(|client| AdminConfig { client, ..Default::default() });
         Self { settings, topics: BTreeSet::new(), groups: BTreeSet::new(), timeout: DEFAULT_TIMEOUT }
@@ -125,7 +125,7 @@ impl Doctor {
                     () = sender.closed() => None,
                 }
             });
-            // A thread may hang in the system's DNS resolver for minutes.
+            // Do not wait for the runtime's threads. A thread may hang in the system's DNS resolver for minutes.
             runtime.shutdown_background();
             drop(outcome.map(|outcome| sender.send(outcome)));
         };
@@ -161,7 +161,7 @@ impl Doctor {
         if let Some(authenticator) = security.authenticator.clone() {
             tokio::spawn(async move { authenticator.keep_fresh().await });
         }
-        // The last tenth is for the judging, and for the start and end of a command.
+        // Reserve the last tenth of the time for building the report, and for starting and ending the command.
         let tenth = self.timeout / 10;
         let limits = Limits { step_timeout: 4 * tenth, deadline: started_at + 9 * tenth };
         let gatherer = Arc::new(Gatherer { config, network, security, setup, limits });

@@ -271,7 +271,7 @@ impl<C: Connector> Probe<C> {
             } else if let Some(response) = self.network.poll_response() {
                 match response.result {
                     Ok(response) => return Ok(response),
-                    // The state change has the reason.
+                    // Ignore this, because the connection's state change reports the reason.
                     Err(RequestFailure::Disconnected { .. }) => {}
                     Err(failure) => return Err(wrong_response(&failure)),
                 }

@@ -94,7 +94,7 @@ impl CircuitBreaker {
         }
     }
 
-    /// `is_recovery` says that the previous call for the record has met an outage.
+    /// Notes that a handler has succeeded. `is_recovery` is true if the previous attempt for this record ran into an outage.
     #[inline]
     pub(super) fn note_success(&mut self, is_recovery: bool, now: Instant) {
         if self.state == BreakerState::Open {

@@ -38,7 +38,7 @@ impl DeadLetterTopic {
             Header::new("__dlq.errors.delivery.count", &attempts),
             Header::new("__dlq.errors.message", &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]),
         ];
-        // With its old timestamp, retention could delete the dead letter at once.
+        // Give the dead letter a new timestamp. With the old one, retention could delete it immediately.
         let copy = Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);
         let queued = self.producer.send(copy);
         // The dead letter stays in the trace of its record, even if the processor runs in another one.

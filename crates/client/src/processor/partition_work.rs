@@ -229,7 +229,7 @@ impl PartitionWork {
         job.successor
     }
 
-    /// Notes that the call for a record has met an outage, and returns how many it has met.
+    /// Notes that an attempt for a record ran into an outage, and returns how many of its attempts have done so.
     pub(super) fn note_outage(&mut self, place: Place) -> Option<u32> {
         let job = self.window.get_mut(place)?;
         job.outages = job.outages.saturating_add(1);

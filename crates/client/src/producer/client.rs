@@ -260,7 +260,7 @@ impl Producer {
         self.shared.begin_close(self.clock.now() + timeout);
         let flush = self.shared.flush();
         self.driver.ended().await;
-        // A record can be in both counts.
+        // Do not add the two counts, because a record can be in both.
         let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
         let failed = failures.reduce(|one, other| {
             let maybe_written = one.maybe_written || other.maybe_written;

@@ -124,7 +124,7 @@ impl Provider {
         if self.allowed_variables.as_ref().is_some_and(|pattern| !pattern.is_match(name)) {
             return Err("the variable does not match allowlist.pattern".into());
         }
-        // The error of `env::var` can contain the value.
+        // Do not pass on the error of `env::var`, which can contain the secret value.
         Ok(env::var(name).map_err(|_| "the variable is not set, or not UTF-8")?.into())
     }
 

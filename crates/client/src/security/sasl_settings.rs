@@ -148,7 +148,8 @@ fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<
     if uses_keytab && (login.keytab.is_none() || login.principal.is_none()) {
         return Err(SecurityError::new(format!("useKeyTab in {JAAS_CONFIG} needs keyTab and principal")));
     }
-    // The client never prompts, reads its files again for each ticket, and uses the cache if it has no keytab.
+    // Accept and ignore these options. The client never prompts, reads its files again for each ticket, and uses the cache if it has no
+    // keytab.
     for implied in
         ["useTicketCache", "storeKey", "doNotPrompt", "refreshKrb5Config", "renewTGT", "isInitiator", "debug"]
     {

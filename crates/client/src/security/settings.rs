@@ -109,7 +109,7 @@ impl SecuritySettings {
         let credentials = sasl_settings::credentials_key(&self.values).filter(|_| !protocol.has_sasl());
         match (store.or(credentials), named) {
             (None, _) => {}
-            // Files often keep such settings while their protocol changes between environments.
+            // Only warn, because files often keep such settings while their protocol changes between environments.
             (Some(key), Some(_)) => tracing::warn!("{key} has no effect with security.protocol={protocol}"),
             (Some(key), None) => {
                 let advice = if protocol.has_sasl() || credentials.is_some() { "SASL_SSL" } else { "SSL" };

@@ -61,7 +61,7 @@ impl TokenCache {
         loop {
             let current = updates.borrow_and_update().clone();
             match current {
-                // Timers stand still while the machine is suspended.
+                // The token has expired without a refresh, for example because timers stop while the machine is suspended. Refresh it now.
                 Some(Ok(token)) if token.remaining_lifetime().is_none() => {
                     self.early_refresh.notify_waiters();
                 }
@@ -112,7 +112,7 @@ impl TokenCache {
 
     async fn fetch(&self) -> SecurityResult<CachedToken> {
         let limit = self.provider.timeout;
-        // In its own task, a panic of the provider does not end the refreshes.
+        // Run the provider in its own task, so that its panic does not end the refreshes.
         let Token { bearer, extensions } = tokio::spawn(timeout(limit, self.provider.fetch()))
             .await
             .map_err(|_| SecurityError::new("the provider panicked"))?

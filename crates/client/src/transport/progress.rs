@@ -75,7 +75,7 @@ impl<'a, S> ProgressReporter<'a, S> {
             let unsent = (self.unsent_bytes)(&self.stream);
             let sent = self.written_bytes.saturating_sub(unsent);
             if self.sent_at_backlog.is_some_and(|before| sent > before) {
-                // If the driver's queue is full, the next check reports.
+                // If the driver's queue is full, the next check reports the progress.
                 let _ = self.events.try_send(Event::Progressed { connection: self.connection });
             }
             self.sent_at_backlog = (unsent > 0 || self.is_full).then_some(sent);

@@ -129,7 +129,7 @@ impl CallerTimeouts {
         let is_first = self.note_next(&waiting);
         drop(waiting);
         if is_first {
-            // The driver may have planned to sleep for longer.
+            // Wake the driver, because it may have planned to sleep past this deadline.
             self.signal.notify();
         }
         CallerTimeout { timeouts: Arc::clone(self), key, caller }

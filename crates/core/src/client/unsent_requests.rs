@@ -89,7 +89,7 @@ impl UnsentRequests {
             held_response: None,
         };
         self.requests.insert(token, submitted);
-        // A closing manager may submit the request at the end of a turn.
+        // Request another turn, because a closing manager may submit the request at the end of this one.
         self.wake_at = now;
     }
 

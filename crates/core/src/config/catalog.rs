@@ -109,7 +109,7 @@ pub(crate) fn check_setting(
 fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError> {
     let key = entry.name.to_owned();
     let is_accepted = match entry.support {
-        // In Java, all consumers have these settings.
+        // In Java, all consumers have these settings, so accept them with their default values.
         Support::Works if entry.clients == "share" && value.eq_ignore_ascii_case(entry.default) => true,
         Support::Works => return Err(ConfigError::OfOtherClients { key, clients: entry.describe_clients() }),
         Support::Accepted => !key.ends_with("serializer") || is_bytes_serializer(value),
@@ -126,7 +126,8 @@ fn unknown(name: &str) -> ConfigError {
     match librdkafka_settings().find(|[theirs, ..]| *theirs == name) {
         Some([_, "", advice]) => ConfigError::OnlyLibrdkafka { key, advice },
         Some([_, name, advice]) => ConfigError::Renamed { key, name, advice },
-        // In a properties file without `\` at the line ends, the lines of a private key are read as names.
+        // Hide a name that looks like a secret. In a properties file without `\` at the line ends, the lines of a private key are read as
+        // names.
         None if name.len() > 32 && !name.contains(['.', '_', '-']) => {
             ConfigError::Unknown { key: "[hidden]".to_owned(), suggestion: None }
         }

@@ -114,12 +114,12 @@ const RECORDING_LEVEL: Choice<bool> =
     one_of(&[("INFO", false), ("DEBUG", true), ("TRACE", true)]).in_any_case();
 const ADDRESS_FAMILY: Choice<&str> = one_of(&[("any", "any"), ("v4", "v4"), ("v6", "v6")]);
 
-/// librdkafka uses 0 for the size that the system chooses.
+/// Parses the size of a socket buffer. Both Java's -1 and librdkafka's 0 let the system choose.
 fn socket_buffer() -> Optional<Number> {
     Optional(int(1..=INT_MAX), &["-1", "0"])
 }
 
-/// An IPv6 address needs brackets.
+/// Parses `host:port`. An IPv6 address needs brackets.
 fn parse_address(entry: &str) -> Option<(String, u16)> {
     HostPort::parse(entry).map(|HostPort { host, port }| (host.to_owned(), port))
 }

@@ -115,7 +115,7 @@ impl FetchSessionHandler {
     pub(super) fn next_request(&mut self, partition_max_bytes: i32, request: &mut FetchRequest) -> i16 {
         let by_id = self.without_id == 0;
         if by_id != self.by_id {
-            // A change within a session would cause FETCH_SESSION_TOPIC_ID_ERROR.
+            // Start a new session, because switching between topic names and ids within one would cause FETCH_SESSION_TOPIC_ID_ERROR.
             self.by_id = by_id;
             self.epoch = INITIAL_EPOCH;
         }

@@ -171,7 +171,7 @@ impl Fetcher {
             return node.retry_at;
         }
         let config = &self.config;
-        // The application wakes the driver when it has read enough.
+        // If the buffer is full, no timer is needed: the application wakes the driver when it has read enough.
         let Some(room) = turn.state.buffer.room(id, brokers) else { return Instant::FAR_FUTURE };
         if !turn.client.network.ready(lane, turn.now) {
             return turn.client.network.poll_delay(lane, turn.now);
@@ -349,7 +349,7 @@ fn handle_partition(
     if data.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
         turn.client.network.note_wrong_broker(node, turn.now);
     }
-    // A follower may not have the newest records yet.
+    // After an error from a follower, retry at the leader, because the follower might not have the newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
         return retry_later(partition, turn);
     }

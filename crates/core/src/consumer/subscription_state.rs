@@ -320,7 +320,7 @@ impl SubscriptionState {
         known.leader_epoch = None;
         known.position.offset_epoch = None;
         match known.state {
-            // The response in flight may be from the old log.
+            // Restart the lookup, because the response in flight may be from the old log.
             state @ FetchState::AwaitOffset(_) => {
                 self.set_state(partition, state);
                 false

@@ -370,7 +370,7 @@ impl Metadata {
             return UpdateOutcome::OtherCluster;
         }
         self.record_success(planned, now);
-        // Only the response has the brokers during a rebootstrap, and a stale response may lack some.
+        // Take the larger count: during a rebootstrap only the response lists the brokers, while a stale response may lack some.
         let known_brokers = self.view.cluster.nodes().filter(|node| node.id >= 0).count();
         let brokers = known_brokers.max(response.brokers.len());
         let merge = Merge {

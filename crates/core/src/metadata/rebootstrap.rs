@@ -84,8 +84,8 @@ impl Metadata {
         self.bootstrap.other_cluster.clone()
     }
 
-    /// During a rebootstrap, changes the cluster if all of bootstrap.servers report the same other one. A single address may have
-    /// been given to another cluster.
+    /// During a rebootstrap, switches to a new cluster if all of bootstrap.servers report it. One address is not enough, because it may
+    /// have been given to another cluster.
     pub(super) fn check_bootstrap_addresses(&mut self, network: &NetworkClient, now: Instant) {
         let cluster = &self.view.cluster;
         let Some(expected) = cluster.expected_id().filter(|_| cluster.is_bootstrap()) else { return };

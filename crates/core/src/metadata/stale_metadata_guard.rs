@@ -40,7 +40,7 @@ impl StaleMetadataGuard {
     pub(super) fn note_response(&mut self, node: NodeId, cluster: &Cluster, version: u64) {
         self.first_source.get_or_insert(node);
         self.heard_at.retain(|node, _| cluster.node(*node).is_some());
-        // The broker of a bootstrap address is unknown.
+        // Skip a bootstrap address, because we do not know which broker is behind it.
         if node >= 0 {
             self.heard_at.insert(node, version);
         }
@@ -91,7 +91,7 @@ impl Confirmation {
     pub(super) fn confirm(&mut self, source: ResponseSource, responses_min: u32) -> bool {
         self.responses = self.responses.saturating_add(1);
         let began_at = *self.began_at.get_or_insert(source.at);
-        // A bootstrap address may belong to any broker.
+        // A bootstrap address may belong to any broker, so it does not count as a second one.
         self.has_second_broker |=
             source.node.is_none_or(|node| node >= 0 && *self.first_broker.get_or_insert(node) != node);
         self.responses >= responses_min

@@ -75,7 +75,7 @@ impl MetadataUpdater {
             request_timeout: config.request_timeout,
             hedge_after: if config.hedges_requests() { HEDGE_AFTER } else { Duration::MAX },
             rebootstrap: config.rebootstrap,
-            // With 0, the trigger would be due again at once, and the driver would never sleep.
+            // Enforce a minimum. With 0, the trigger would be due again at once, and the driver would never sleep.
             rebootstrap_trigger: config.rebootstrap_trigger.max(RETRY_MIN),
             in_flight: Vec::new(),
             failed: BTreeSet::new(),
@@ -300,7 +300,7 @@ impl MetadataUpdater {
                 self.failed.insert(node);
             }
             UpdateOutcome::OtherCluster => {
-                // The handshake of a new connection checks the cluster.
+                // Close the connection, so that the handshake of the next one checks the cluster id.
                 network.close(node, "the connection leads to another cluster", now);
                 self.failed.insert(node);
             }
@@ -399,7 +399,7 @@ impl MetadataUpdater {
         if !metadata.rebootstrap(now) {
             return false;
         }
-        // The known nodes may be wrong. Close also the connections to bootstrap addresses.
+        // The known nodes may be wrong. Also close the connections to bootstrap addresses.
         network.close_all(now);
         self.failed.clear();
         self.update_nodes(metadata, network, now);

@@ -61,7 +61,7 @@ impl Responsiveness {
         self.moved_at = self.moved_at.max(at);
     }
 
-    /// Never shortens an earlier throttling.
+    /// Notes that the broker throttles this client until the given time. Never shortens an earlier throttling.
     pub(super) fn throttle_until(&mut self, until: Instant) {
         self.throttled_until = self.throttled_until.max(until);
     }

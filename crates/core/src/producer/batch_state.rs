@@ -208,7 +208,8 @@ fn after_attempt(
     }
 }
 
-/// `state` already includes the doubt about this attempt, if the error leaves one.
+/// Decides what happens to a batch after a broker's error. If the error leaves open whether this attempt was written, `state` already says
+/// so.
 fn after_error(
     state: BatchState,
     error: BrokerError,

@@ -150,7 +150,7 @@ impl BufferPool {
     pub(crate) fn limit_wanted(&self, wanted: usize, account: QueueId) -> usize {
         let state = self.state.lock();
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
-        // Reservations are rounded up to powers of two.
+        // Round the limit down to a power of two, because reservations are rounded up to one.
         let most = most.checked_ilog2().map_or(0, |exponent| 1 << exponent);
         if state.is_unavailable(account) { 0 } else { wanted.min(most) }
     }
@@ -574,7 +574,7 @@ impl Drop for MemoryWait {
             WaiterState::Again | WaiterState::Closed | WaiterState::Gone => {}
         }
         self.pool.waiting.store(state.waiters.len(), Ordering::Relaxed);
-        // The next waiter may need less memory.
+        // The next waiter may need less memory, so try to serve it now.
         self.pool.grant_to_waiters(state);
     }
 }

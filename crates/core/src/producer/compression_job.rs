@@ -83,7 +83,7 @@ impl BatchCompression {
                     // If compression does not make the batch smaller, send it uncompressed, like librdkafka. Each batch states its own
                     // codec.
                     Ok(batch) if batch.len() >= builder.len() => *batch = builder.clone().uncompressed(),
-                    // Only the compressed size stays reserved, and the batch may wait for long.
+                    // Free the unused capacity, because only the compressed size stays reserved, and the batch may wait a long time.
                     Ok(batch) => batch.shrink_to_fit(),
                     Err(_) => {}
                 }

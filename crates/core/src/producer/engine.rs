@@ -129,7 +129,7 @@ impl ProducerEngine {
             Some(handle) => engine
                 .with(TransactionManager::new(&config, Arc::clone(handle), Arc::clone(&accumulator)))
                 .with(MarkerWatch::new(Arc::clone(&accumulator))),
-            // Without transactions, no commit reports the failed records.
+            // Without transactions, no commit reports the failed records, so log them.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
         };
         accumulator.set_metrics(client.metrics());

@@ -288,7 +288,7 @@ impl ProduceError {
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_retriable(),
-            // The partitioner then chooses among the partitions of the new topic.
+            // A retry can succeed, because the partitioner then chooses among the partitions of the new topic.
             Self::PartitionDeleted { .. } => true,
             Self::BatchMate { .. }
             | Self::TimedOut { .. }

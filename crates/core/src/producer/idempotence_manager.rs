@@ -105,7 +105,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                     completion.node.map(|node| node.id).filter(|id| self.is_early && *id < 0);
                 self.confirm_source(turn);
             }
-            // Another request can do no harm, and the broker may not fail again.
+            // Retry, because another request can do no harm and might succeed.
             code if code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR => {
                 turn.client.retry(completion, code, turn.now);
             }

@@ -281,7 +281,7 @@ impl<C: ClientContext> Client<C> {
         &self,
         statistics: impl Fn() -> Statistics,
     ) -> impl Iterator<Item = ClientEvent> {
-        // Requests for tokens are served also without an event.
+        // Run at least once, so that requests for tokens are served even if there is no event.
         (0..self.native.events.len().max(1)).map_while(move |_| self.handle_event(&statistics))
     }
 

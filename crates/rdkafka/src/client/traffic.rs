@@ -93,7 +93,7 @@ impl TrafficTotals {
                 broker.changed_at = now;
             }
             Traffic::InFlight(change) => {
-                // The client may have sent its first request before it had an observer.
+                // Never go below 0, because the client may have sent its first request before it had an observer.
                 counters.waitresp_cnt = (counters.waitresp_cnt + change).max(0);
                 if change > 0 {
                     broker.sent_at = now;

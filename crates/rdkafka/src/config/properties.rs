@@ -132,7 +132,7 @@ impl NativeClientConfig {
         Duration::from_secs_f64(self.text(name).parse().unwrap_or(0.0_f64).max(0.0) / 1e3)
     }
 
-    /// For properties that 0 or −1 turns off.
+    /// Reads a duration for which 0 and −1 mean no limit.
     pub(crate) fn millis_or_unlimited(&self, name: &str) -> Duration {
         Some(self.millis(name)).filter(|time| !time.is_zero()).unwrap_or(UNLIMITED)
     }

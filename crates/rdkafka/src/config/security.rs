@@ -125,7 +125,7 @@ fn read_pem(path: &Path) -> io::Result<String> {
     if !path.is_dir() {
         return fs::read_to_string(path);
     }
-    // Folders of certificates also have subfolders and broken links.
+    // Skip what cannot be read, because certificate folders can contain subfolders and broken links.
     let texts = fs::read_dir(path)?.flatten().flat_map(|file| fs::read_to_string(file.path()));
     Ok(texts.collect::<Vec<_>>().join("\n"))
 }

@@ -121,7 +121,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
         let must_revoke = self.core.group().is_member() && assignment.count() > 0
             || self.owes_empty_revocation.load(Ordering::Relaxed);
-        // A second panic would abort the process.
+        // Do not run the callback during a panic, because a second panic would abort the process.
         if must_revoke && !std::thread::panicking() {
             self.context().rebalance(
                 self,
@@ -298,7 +298,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         let is_eager = self.rebalance_protocol() == RebalanceProtocol::Eager;
         self.owes_empty_revocation.store(is_eager && partitions.is_empty(), Ordering::Relaxed);
         self.core.note_membership();
-        // A new partition is read when the program has assigned it.
+        // Keep new partitions paused until the program has assigned them.
         for name in partitions {
             self.core.group().consumer().pause(name);
         }

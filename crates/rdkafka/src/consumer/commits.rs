@@ -117,7 +117,7 @@ impl ConsumerCore {
         Some(self.start_commit(offsets))
     }
 
-    /// Each partition gets its own commit, so that one that the member does not own fails alone.
+    /// Starts a separate commit for each partition, so that a partition which the member does not own cannot fail the others.
     pub(super) fn start_deferred_commits(self: &Arc<Self>, assignment: &mut Assignment) {
         for deferred in std::mem::take(&mut assignment.deferred_commits) {
             drop(self.start_commit([deferred].into()));

@@ -139,7 +139,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
             has_more = reports.len() >= REPORTS_MAX;
             reports_left = reports_left.saturating_sub(reports.len());
             if has_more && reports_left == 0 {
-                // The results that were not taken cause no notification.
+                // Notify the next poll, because nothing else will announce the results that are left in the queue.
                 self.polls().notify();
                 has_more = false;
             }
@@ -268,12 +268,12 @@ struct CallbackThread {
 impl Drop for CallbackThread {
     fn drop(&mut self) {
         if self.process.is_forked() {
-            // The thread exists only in the parent.
+            // After a fork, the thread exists only in the parent process, so it cannot be joined.
             return std::mem::forget(self.handle.take());
         }
         self.is_stopped.store(true, Ordering::SeqCst);
         self.polls.notify();
-        // A callback may drop the last clone.
+        // Do not join our own thread, which would happen if a callback drops the last clone.
         if let Some(handle) = self.handle.take_if(|handle| handle.thread().id() != thread::current().id()) {
             _ = handle.join();
         }

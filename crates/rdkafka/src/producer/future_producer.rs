@@ -158,7 +158,7 @@ impl<D, R> FromClientConfig for FutureProducerOf<D, DefaultClientContext, R> {
 
 impl<D, C: ClientContext, R> FromClientConfigAndContext<C> for FutureProducerOf<D, C, R> {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        // Each future needs its report.
+        // Ignore this property, because every future needs a delivery report to complete.
         let threaded = config
             .clone()
             .remove("delivery.report.only.error")

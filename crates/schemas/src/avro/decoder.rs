@@ -66,7 +66,7 @@ impl<'a, 'de> Decoder<'a, 'de> {
         }
     }
 
-    /// For a Rust type that reveals no name: fails if the data is a record that has all fields of another branch too.
+    /// Fails if the data is a record that also has all fields of another branch. This protects Rust types whose name serde does not reveal.
     fn check_distinct(&self, has_field: impl Fn(&[Field], &Field) -> bool) -> Result<()> {
         let Kind::Record(fields) = &self.node.kind else { return Ok(()) };
         for rival in

@@ -213,7 +213,7 @@ impl<'a> Encoder<'a> {
         };
         let bytes = |size| match (logical, value) {
             (Some(logical), Value::String(text)) => logical.parse_bytes(text, size),
-            // A number with more digits was rounded by the JSON parser.
+            // Refuse a number with more digits, because the JSON parser may have rounded it.
             (Some(logical), Value::Number(number)) => Some(number.to_string())
                 .filter(|text| !number.is_f64() || text.len() <= 16)
                 .and_then(|text| logical.parse_bytes(&text, size)),

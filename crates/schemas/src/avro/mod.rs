@@ -47,7 +47,7 @@ impl AvroSchema {
         Ok(Self { nodes: parser::parse(references.iter().map(|(_, text)| text.as_str()).chain([text]))? })
     }
 
-    /// Confluent writes the data of the schema `"bytes"` without its length.
+    /// Whether the schema is just `"bytes"`. Confluent writes such data without its length.
     pub(crate) fn is_plain_bytes(&self) -> bool {
         self.nodes.root().kind == Kind::Bytes
     }

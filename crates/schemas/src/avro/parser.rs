@@ -87,7 +87,7 @@ impl Parser {
         Ok(self.add("union", None, Kind::Union(ids)))
     }
 
-    /// As in Java, a name that the current namespace lacks can be that of a type without a namespace.
+    /// Resolves the name of a type. As in Java, it is looked up in the current namespace, and then without a namespace.
     fn refer_to(&mut self, name: &str, namespace: &str) -> Result<NodeId> {
         let full_name = qualify(name, namespace)?;
         let defined = self.defined.get(&full_name).or_else(|| self.defined.get(name));
@@ -197,7 +197,8 @@ fn check_unique<'a>(what: &str, mut names: impl Iterator<Item = &'a String>) -> 
     }
 }
 
-/// Java allows comments, and many `.avsc` files begin with a licence. Line breaks stay, so that errors name the right line.
+/// Removes the comments from a schema. Java allows comments, and many `.avsc` files begin with a licence. Line breaks stay, so that errors
+/// name the right line.
 fn without_comments(mut text: &str) -> String {
     let (mut json, mut is_in_string, mut is_escaped) = (String::new(), false, false);
     while let Some(first) = text.chars().next() {

@@ -414,7 +414,7 @@ impl Members<'_> {
         }
     }
 
-    /// Each remaining field is a parked one, or gets its default.
+    /// Writes the rest of the record. Each field is either copied from where it was parked, or gets its default.
     fn write_remaining_fields(self) -> Result<()> {
         let (nodes, end, mut used_bytes) = (self.schema.nodes, self.out.len(), 0);
         'fields: for (index, field) in self.fields.iter().enumerate().skip(self.count) {

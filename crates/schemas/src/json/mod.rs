@@ -36,7 +36,7 @@ fn documents<'a>(root: &'a Value, references: &'a [(String, Value)]) -> Result<V
         id.and_then(|id| url.join(id).ok()).unwrap_or_else(|| url.clone())
     };
     let mut documents = vec![(root_url.clone(), root)];
-    // A reference stands before the documents that use it.
+    // Go backward, because each reference is listed before the documents that use it.
     for (name, reference) in references.iter().rev() {
         let file = name.split('#').next().unwrap_or_default();
         let user = documents.iter().find(|(_, document)| has_ref(document, file)).unwrap_or(&documents[0]);
@@ -209,7 +209,8 @@ fn has_refused_pattern(error: &ValidationError<'_, '_>) -> bool {
 fn check_patterns(patterns: &[String]) -> Result<()> {
     let mut bytes = 0;
     for pattern in patterns {
-        // The library takes an invalid pattern for a bug of its own, and panics in a debug build. It translates `\c`.
+        // Check the pattern first, because the validator treats an invalid one as its own bug, and panics in a debug build. `\c` is
+        // replaced because the validator supports it but `regex` does not.
         let parsed = regex::RegexBuilder::new(&pattern.replace("\\c", "\\t")).size_limit(0).build();
         if let Err(regex::Error::Syntax(reason)) = parsed {
             let reason = reason.lines().last().unwrap_or_default();

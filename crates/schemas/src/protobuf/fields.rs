@@ -113,7 +113,7 @@ impl<'a> WireMessage<'a> {
         Self::merge(descriptor, &[WireValue { bytes, ..WireValue::default() }])
     }
 
-    /// A message that occurs several times in a singular field has the fields of all its occurrences.
+    /// Parses a message. If a singular field occurs several times, Protobuf merges the fields of all occurrences.
     pub(super) fn merge(descriptor: &MessageDescriptor, parts: &[WireValue<'a>]) -> Result<Self> {
         let mut message = Self::default();
         for mut rest in parts.iter().map(|part| part.bytes) {

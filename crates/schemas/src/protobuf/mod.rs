@@ -143,7 +143,7 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
         || Error::new(ErrorKind::Unsupported, "Protobuf editions are not supported: use proto2 or proto3");
     let file = match BASE64_STANDARD.decode(text.trim()) {
         Ok(mut bytes) if !bytes.is_empty() => {
-            // The last value of a field counts.
+            // Override the file's name by appending the field again. In Protobuf, the last value wins.
             prost::encoding::string::encode(1, &name.to_owned(), &mut bytes);
             File::decode_file_descriptor_proto(bytes.as_slice()).map_err(|error| {
                 Error::invalid_schema(format_args!("neither text nor a descriptor: {error}"))
@@ -218,7 +218,7 @@ fn check_limits(descriptor: &DynamicMessage) -> Result<()> {
     Ok(())
 }
 
-/// Only the `Debug` form has the line and the column.
+/// Converts an error of the compiler. It uses the `Debug` form, because only that has the line and the column.
 fn compile_error(error: &protox::Error) -> Error {
     let text = format!("{error:?}");
     Error::invalid_schema(match text.strip_prefix(FILE_NAME).and_then(|rest| rest.strip_prefix(':')) {

@@ -63,7 +63,7 @@ impl MessagePrinter<'_> {
         }
     }
 
-    /// Of two entries with the same key, the last one counts.
+    /// Prints a map. If two entries have the same key, the last one wins.
     fn entries(&mut self, descriptor: &MessageDescriptor, entries: &[WireValue<'_>]) -> Result<()> {
         let mut by_key = BTreeMap::new();
         for entry in entries {

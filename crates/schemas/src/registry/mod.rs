@@ -327,7 +327,7 @@ impl SchemaRegistry {
                 Err(error) => Err(error),
             };
             match parsed {
-                // A reference can still arrive.
+                // Do not cache this error permanently: the registry may come back, or a missing reference may still be registered.
                 Err(error) if error.is_unavailable() || !schema.references.is_empty() => Err(error),
                 parsed => Ok(KnownSchema {
                     number: if let SchemaId::Number(id) = id { Some(id) } else { number },
@@ -427,7 +427,7 @@ impl SchemaRegistry {
     }
 }
 
-/// Only a Protobuf file lists what it needs. The other formats get all earlier references.
+/// Builds a schema with its references. A Protobuf file gets those that it imports, and the other formats get all of `known`.
 fn with_references(format: Format, text: &str, known: &[Reference]) -> Result<Schema> {
     let mut schema = Schema::new(format, text);
     schema.references = match format {

@@ -181,7 +181,8 @@ fn unusable(error: &SecurityError) -> Error {
     Error::new(if error.is_retriable() { ErrorKind::Unavailable } else { ErrorKind::Denied }, error)
 }
 
-/// Only the registry's own error codes say that something does not exist. A plain 404 can come from a proxy, or from a wrong URL.
+/// Turns a response into a value or an error. Only the registry's own error codes say that something does not exist. A plain 404 can come
+/// from a proxy, or from a wrong URL.
 fn interpret<T: DeserializeOwned>(
     response: &HttpResponse,
     method: &str,

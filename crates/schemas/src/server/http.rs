@@ -170,7 +170,8 @@ impl Server {
         permit.map_err(|_| ApiError::new(503, "too many large requests at the same time: try again"))
     }
 
-    /// A web site can point its own name to the loopback address (DNS rebinding). Containers use names below `.internal`.
+    /// Refuses a foreign Host header, because a web site can point its own name to the loopback address (DNS rebinding). Names below
+    /// `.internal` are allowed for containers.
     fn check_host(&self, authority: &str) -> ApiResult<()> {
         let host = authority.split(':').next().unwrap_or_default();
         let is_local = !host.contains('.') || host.ends_with(".internal") || host.parse::<IpAddr>().is_ok();

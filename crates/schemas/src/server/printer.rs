@@ -193,7 +193,7 @@ impl Printer {
         };
         let default = proto.default_value.as_ref().map(|value| match kind {
             Kind::String => format!("default = {}", quote(value)),
-            // A descriptor has these with their escapes.
+            // A descriptor stores a default of the type bytes already escaped.
             Kind::Bytes => format!(r#"default = "{value}""#),
             _ => format!("default = {value}"),
         });

@@ -39,7 +39,7 @@ impl Store {
         logs.ensure_topic(TOPIC, &TOPIC_SETTINGS).await?;
         let threads = Arc::new(Semaphore::new(MAX_BUSY_THREADS));
         let store = Self { logs, view: Arc::default(), has_open_write: Mutex::new(false), threads };
-        // An earlier registry may have ended during a write.
+        // Write a no-op, to settle any write that an earlier registry left unfinished.
         store.write(&[Key::Noop { subject: None }.record(None)]).await?;
         Ok(store)
     }

@@ -21,7 +21,8 @@ struct ProtobufWriter;
 impl WriteState for ProtobufWriter {
     const FORMAT: Format = Format::Protobuf;
 
-    /// prost does not look at the schema. With use.latest.version, readers would misread a field that has another type there.
+    /// Checks that the fields have the same types in both schemas. prost does not look at the schema, so with use.latest.version readers
+    /// would otherwise misread a field.
     fn prepare(
         own: &ParsedSchema,
         used: &ParsedSchema,

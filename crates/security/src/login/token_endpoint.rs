@@ -117,7 +117,7 @@ fn basic(id: &str, secret: &Secret, is_url_encoded: bool) -> Secret {
     Secret::new(["Basic ", Secret::new(BASE64_STANDARD.encode(pair)).expose()].concat())
 }
 
-/// `secrets` are removed from the endpoint's error text.
+/// Extracts the token from the endpoint's response. `secrets` are removed from the endpoint's error text.
 fn token_in(HttpResponse { status, body, .. }: &HttpResponse, secrets: &[&str]) -> Result<BearerToken> {
     let mut json: Value = serde_json::from_slice(body.expose()).unwrap_or_default();
     let [access_token, id_token, _refresh_token, error, description] =

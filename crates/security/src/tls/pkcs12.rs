@@ -106,7 +106,7 @@ fn open(bytes: &[u8], password: Option<&Secret>) -> Result<Bags> {
     let mut reader = StoreReader { password: text, utf16_password: utf16.into(), remaining_cost: MAX_COST };
     let mut result = reader.read_store(bytes);
     if text.is_empty() && matches!(result, Err(Failure::WrongPassword)) {
-        // Without a password, OpenSSL leaves out the final zero too.
+        // Try again with no bytes at all, because OpenSSL encodes a missing password without the terminating zero.
         reader.utf16_password = Vec::new().into();
         result = reader.read_store(bytes);
     }

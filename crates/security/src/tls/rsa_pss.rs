@@ -118,7 +118,8 @@ impl SigningKey for PssKey {
         Some(self.public_key.clone())
     }
 
-    /// No suite of TLS 1.2 has this algorithm, so a client gets an alert. With `RSA`, rustls closes the connection without one.
+    /// Reports an algorithm that no TLS 1.2 cipher suite has, so that a TLS 1.2 client gets an alert. If this returned `RSA`, rustls would
+    /// close the connection without an alert.
     fn algorithm(&self) -> SignatureAlgorithm {
         SignatureAlgorithm::Unknown(0x09)
     }

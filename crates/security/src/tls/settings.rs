@@ -243,7 +243,7 @@ fn list(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-/// Many old files list TLSv1 and TLSv1.1 too. As in Java 17, these versions stay disabled.
+/// Parses a list of TLS versions. Many old files list TLSv1 and TLSv1.1 too. As in Java 17, these versions stay disabled.
 fn protocols(value: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {
     let current = list(value).filter(|name| !["TLSv1", "TLSv1.1"].contains(name));
     let version =

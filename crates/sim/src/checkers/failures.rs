@@ -116,7 +116,7 @@ impl FailedRecord<'_> {
             (_, None) => false,
             (_, Some(code)) if code.is_retriable() => sent.has_response(code) && has_no_retries,
             (_, Some(code)) if permanent.any(|error| error.code == code) => true,
-            // Otherwise the client has caused this error itself, with wrong sequence numbers.
+            // This error needs an outside cause. Without one, the client has sent wrong sequence numbers.
             (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
                 sent.has_response(code)
                     && (self.was_producer_forgotten()

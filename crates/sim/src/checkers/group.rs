@@ -101,7 +101,7 @@ fn check_commits(history: &History, verdict: &mut Verdict) {
                     let rival =
                         since.find(|other| other.consumer != *consumer && other.is_accepted_before(id));
                     let excuse = rival.and_then(|other| {
-                        // A classic member of a converted group follows the name.
+                        // A classic member of a converted group identifies topics by name, not by id.
                         let is_same_topic = !point.topic_id.is_zero()
                             && other.point.topic_id == point.topic_id
                             && !history.group.protocols.contains(&false);
@@ -163,7 +163,7 @@ fn judge_start(
     (excuse, Some(format!("wrong start: {event:?}")))
 }
 
-/// Two members that are both in the group never have a partition at the same time, from `assigned` to the end of `revoked`.
+/// Checks that two members that are both in the group never have a partition at the same time, from `assigned` to the end of `revoked`.
 fn check_callbacks(history: &History, verdict: &mut Verdict) {
     let events = &history.consumers.events;
     let mut open = BTreeMap::new();

@@ -109,7 +109,7 @@ impl LogReader<'_> {
                 let index = OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
                 let transaction_state =
                     if is_lost && log.batch_at(record.offset).is_some_and(|kept| is_same(kept, batch)) {
-                        // Another replica has brought it back, perhaps without its marker.
+                        // Another replica has brought this lost record back, perhaps without its marker.
                         TransactionState::Unknown(Excuse::LostRecords)
                     } else if !is_transactional {
                         TransactionState::Committed

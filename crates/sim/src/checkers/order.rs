@@ -84,7 +84,8 @@ impl Sequence {
     }
 }
 
-/// With one request in flight, only the acknowledged copies have an order. An attempt whose response was lost may still be written late.
+/// Whether this is the copy of the record that was acknowledged. With one request in flight, only the acknowledged copies have an order. An
+/// attempt whose response was lost may still be written late.
 fn is_acknowledged_copy(sent: &Sent, place: &Place) -> bool {
     let outcome = Outcome::Acknowledged { partition: Some(place.partition), offset: Some(place.offset) };
     sent.outcome.as_ref().is_some_and(|(_, known)| *known == outcome)

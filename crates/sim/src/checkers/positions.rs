@@ -253,11 +253,11 @@ impl<'a> Track<'a> {
         if self.evidence.allows(from.clone(), point, *since, self.is_recreated) {
             return true;
         }
-        // A seek stores nothing, but a seek back takes back what was stored.
+        // A seek stores no offset, but seeking backward lowers the stored one.
         let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
         let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated);
         let resets: Vec<_> = resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
-        // A reset after a seek may take the commit back. That skips nothing.
+        // A reset after a seek may move the committed offset backward. That skips nothing.
         if from.iter().any(covers) && resets.iter().any(|reset| self.evidence.leads_to(*reset, point)) {
             return true;
         }

@@ -381,7 +381,7 @@ impl<'a> Model<'a> {
         verdict: &mut Verdict,
     ) -> Judgement {
         let session = self.sessions.entry(event.partition).or_default();
-        // An offset without a topic id may be that of a new topic. `positions` follows these.
+        // An offset without a topic id may belong to a recreated topic. The `positions` checker handles that case.
         let is_of_topic = |work: &Work| {
             !self.history.was_deleted(event.partition.0, event.at)
                 || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id

@@ -152,7 +152,7 @@ pub(super) fn check(history: &History) -> Vec<String> {
 fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     let ProducerHistory { promises, memory, .. } = machine;
     let codecs = if promises.is_compressed { CODEC_MEMORY } else { 0 };
-    // A split or a codec copies a batch.
+    // Allow twice the buffer, because splitting or compressing a batch copies it.
     let of_client = promises
         .buffer_memory
         .saturating_mul(2)

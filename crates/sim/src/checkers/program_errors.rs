@@ -83,7 +83,7 @@ fn has_cause(
             .any(|injected| (injected.api, injected.code) == (ApiKey::Fetch, ErrorCode::CORRUPT_MESSAGE)),
         (ErrorKind::Unsupported, _) => history.lacks_version_for(&error.to_string()),
         (ErrorKind::Config | ErrorKind::NotAuthorized, _) => false,
-        // The programs make no call in a wrong state.
+        // The simulated programs never make a call in the wrong state, so such an error would be a bug in the client.
         (ErrorKind::Refused, None) => error.fault() != Fault::Caller,
         _ => !error.is_fatal(),
     }

@@ -105,7 +105,7 @@ async fn resubscribe(program: &Program, consumer: &mut GroupConsumer) {
         consumer.mark_handled();
         let patience =
             if program.follows(UsagePattern::DropsFutures, 2) { program.up_to(ms(50)) } else { secs(5) };
-        // Its error is that of a callback.
+        // Ignore the result, because an error can only come from a rebalance callback.
         let _any = timeout(patience, consumer.unsubscribe()).await;
     }
     let topics = if has_two_topics { program.rng().pick(&SUBSCRIPTIONS) } else { program.plan.topics };

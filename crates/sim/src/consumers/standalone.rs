@@ -97,7 +97,7 @@ fn assign(
     let starts: Vec<_> =
         partitions.map(|partition| (partition, start(control.position(partition)))).collect();
     let assigned: AssignedStarts = starts.iter().map(|(of, start)| (public(*of), *start)).collect();
-    // A partition that stays with the same start would continue at its position.
+    // Clear the assignment first. A partition that stays with the same start would continue at its position.
     if let Err(error) = consumer.assign([]).and_then(|()| consumer.assign(assigned.iter().cloned())) {
         program.note_error(&error);
         return Vec::new();

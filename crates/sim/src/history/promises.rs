@@ -81,7 +81,7 @@ impl History {
             }
             times.extend(log.losses.iter().map(|loss| loss.at));
             times.extend(log.late_commit_times.iter().filter(|_| !log.losses.is_empty()));
-            // A gap shows a changed base offset.
+            // A gap between two batches means that the disk has corrupted a base offset.
             for pair in log.batches.windows(2).filter(|_| !damaged.is_empty()) {
                 let (end, start) = (pair[0].header().next_offset(), pair[1].header().base_offset);
                 times.extend(self.committed_at(topic_id, number, start).filter(|_| end < start));

@@ -35,7 +35,7 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::range("share.coordinator.state.topic.num.partitions", 1, 3),
     Setting::range("share.coordinator.state.topic.replication.factor", 1, 5).percent(10),
     Setting::range("share.coordinator.state.topic.min.isr", 1, 3).percent(10),
-    // The broker accepts less, but then it cannot create the topic.
+    // The broker accepts a smaller size, but then cannot create the internal topic.
     Setting::range("share.coordinator.state.topic.segment.bytes", 1 << 20, 1 << 30).percent(5),
     Setting::range("share.coordinator.snapshot.update.records.per.snapshot", 0, 500).percent(60),
     Setting::range("share.coordinator.state.topic.prune.interval.ms", 300, 10_000).percent(60),

@@ -35,7 +35,7 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::range("transaction.state.log.num.partitions", 1, 3),
     Setting::range("transaction.state.log.replication.factor", 1, 5).percent(10),
     Setting::range("transaction.state.log.min.isr", 1, 3).percent(10),
-    // The broker accepts less, but then it cannot create the topic.
+    // The broker accepts a smaller size, but then cannot create the internal topic.
     Setting::range("transaction.state.log.segment.bytes", 1 << 20, 1 << 30).percent(5),
 ];
 

@@ -91,7 +91,7 @@ impl Process {
         });
         let (main, process) = (kernel.spawn(program), Self(Arc::clone(&kernel)));
         tokio::spawn(async move {
-            // The run reports a panic.
+            // Ignore a panic here, because the run reports it.
             let _panicked = main.await;
             kernel.alive.close();
         });
@@ -128,7 +128,7 @@ impl Process {
             let lasted = self.0.sim.now() - state.frozen_since;
             state.frozen_for += lasted;
             self.0.sockets.delay_reads(state.rng.below(MAX_LATE_READS + 1));
-            // A scheduler continues them in any order.
+            // Resume the tasks in a random order, as a real scheduler might.
             while !state.frozen_tasks.is_empty() {
                 let count = state.frozen_tasks.len();
                 let next = state.rng.index(count);

@@ -136,7 +136,7 @@ impl Sockets {
             arrived.extend_from_slice(&bytes);
             while let Some(frame) = split_frame(&mut arrived) {
                 if stream.send(proxy.pass_request(frame).await?).is_err() {
-                    // The reader gets the reason.
+                    // The reading half reports why the connection has ended.
                     pending::<()>().await;
                 }
             }

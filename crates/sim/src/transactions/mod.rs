@@ -117,7 +117,7 @@ pub(crate) async fn wait_for_end(sim: &Sim) -> bool {
             return true;
         }
         sleep(pause).await;
-        // Each check reads the whole history.
+        // Check less and less often, because each check reads the whole history.
         pause = (pause * 5 / 4).min(PAUSE_MAX);
         // Small fetches can make the auditor slow.
         let read = sim.history().transactions.passes.iter().map(|pass| pass.reads.len()).sum();

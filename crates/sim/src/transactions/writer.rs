@@ -28,7 +28,7 @@ pub(super) async fn build_producer(program: &Program) -> Result<Option<Transacti
     };
     sim.history().instances[program.instance].initialized_at = Some(sim.now());
     if has_two_phases(program) {
-        // Its successor may be about to decide.
+        // Only the newest instance may decide, because a successor may be about to do so.
         if !is_newest(program) {
             return Ok(None);
         }

@@ -186,7 +186,7 @@ impl HandleRing {
     /// Takes the handle of a file that was not used since the last round. `None` if all files are in use. The caller must drop the handle
     /// after unlocking the ring.
     fn evict(&mut self) -> Option<OpenFileHandle> {
-        // The first round may only reset the flags.
+        // Go around twice, because the first round may do nothing but reset the flags.
         for _ in 0..2 * self.entries.len() {
             self.hand = (self.hand + 1) % self.entries.len();
             let Some(Some(slot)) = self.entries.get(self.hand) else { continue };
@@ -311,7 +311,7 @@ impl FileSystem for CachedFileSystem {
         let (moved, replaced) = (self.0.names.files_at(from), self.0.names.files_at(to));
         let (mut moved_states, mut replaced_states) = (lock_all(&moved), lock_all(&replaced));
         self.0.keep_open(&replaced, &mut replaced_states);
-        // Windows cannot rename a directory that has open files.
+        // Close the files first. Windows cannot rename a directory that has open files.
         for state in moved_states.iter_mut().filter(|state| state.path != from) {
             state.handle = None;
         }

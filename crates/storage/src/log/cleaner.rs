@@ -324,7 +324,7 @@ impl CompactionPass {
         if record.offset > self.latest_offset {
             return true;
         }
-        // A record without a key was written before the topic was compacted.
+        // Drop a record without a key. It was written before compaction was turned on for the topic.
         let Some(key) = &record.key else { return false };
         let is_last = self.map.get(key).is_none_or(|last| record.offset >= last);
         is_last && (record.value.is_some() || !tombstones_may_go)

@@ -79,7 +79,7 @@ pub(crate) struct PendingClose {
 impl PendingClose {
     pub(crate) fn sync_files(&self) -> Result<()> {
         self.flush.segments.iter().try_for_each(|segment| segment.sync())?;
-        // The next open may start at the snapshot, and then does not rebuild the entries before it.
+        // Sync the transaction index. The next open may start at the snapshot, and then does not rebuild the entries before it.
         if !self.flush.has(&self.active) {
             self.active.txn_index.sync()?;
         }
@@ -146,7 +146,7 @@ impl Log {
             return result;
         }
         self.poison_on_error(result)?;
-        // After a truncation, the synced offsets may have other records.
+        // Do not move the recovery point after a truncation, because the synced offsets may now hold different records.
         if pending.truncations == self.truncations {
             self.flush_state.recovery_point = self.flush_state.recovery_point.max(pending.up_to);
             self.flush_state.parent_synced = true;
@@ -218,7 +218,7 @@ impl Log {
         }
         let mut flush = self.pending_flush(end);
         if self.truncations > 0 && !flush.has(&self.active) {
-            // The truncated file may still be longer on disk.
+            // The truncated file may still be longer on disk, so sync it too.
             flush.segments.push(Arc::clone(&self.active));
         }
         let is_short = is_one_of_many && self.active.size() <= SHORT_SEGMENT_BYTES;

@@ -128,7 +128,7 @@ impl Log {
             remove_snapshot(&*self.fs, &self.dir, snapshot)?;
         }
         self.complete_truncation(offset)?;
-        // An empty log that starts here counts as in sync. Without its directory, it would start at 0 again.
+        // Sync the directory. An empty log that starts here counts as in sync. Without its directory, it would start at 0 again.
         self.sync_names()
     }
 

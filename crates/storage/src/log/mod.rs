@@ -370,7 +370,7 @@ impl Log {
         let entries = |size: usize| usize::try_from(self.config.segment_index_bytes).unwrap_or(0) / size;
         RollParams {
             segment_bytes: u64::try_from(self.config.segment_bytes).unwrap_or(0),
-            // A segment can be compacted only after it is rolled.
+            // A segment can be compacted only after it is rolled, so max.compaction.lag.ms limits its age too.
             segment_ms: if self.config.cleanup_policy.compact {
                 self.config.segment_ms.min(self.config.max_compaction_lag_ms)
             } else {

@@ -446,7 +446,8 @@ fn open_segments(
 ) -> Result<OpenedSegments> {
     let mut opened = OpenedSegments { segments: Vec::new(), recovered: Vec::new(), first_gap: None };
     let interval = u64::try_from(options.config.index_interval_bytes).unwrap_or(0);
-    // Without its leader epochs, a follower cannot find where its log differs from the leader's. Each batch has its epoch.
+    // Without its leader epochs, a follower cannot find where its log differs from the leader's. If they are missing, rebuild them from the
+    // batches.
     let is_all_deleted = options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
     let lacks_epochs = epochs.entries().is_empty() && !is_all_deleted;
     let mut bases = bases.into_iter().peekable();

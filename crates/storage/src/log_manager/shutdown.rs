@@ -49,7 +49,7 @@ impl LogManager {
     /// # Errors
     /// Like [`shutdown`](Self::shutdown).
     pub fn shutdown_in_epoch(&self, broker_epoch: Option<i64>) -> Result<()> {
-        // No directory is renamed between the steps.
+        // Hold this lock so that no directory is renamed between the steps.
         let _deletion_lock = self.deletion_lock.lock();
         // Sync the directory once for all logs.
         let failed = FirstError(Mutex::new(self.fs.sync_dir(&self.dir).at(&self.dir)));

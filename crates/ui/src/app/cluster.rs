@@ -141,7 +141,7 @@ impl ClusterSnapshot {
         next
     }
 
-    /// A broker is away if it has replicas, but is not in the metadata.
+    /// Builds the new list of brokers. One that has replicas but is missing from the metadata is shown as away.
     fn next_brokers(&self, metadata: &Cluster, now: i64) -> BTreeMap<i32, BrokerRow> {
         let mut brokers = BTreeMap::new();
         for node in metadata.nodes() {

@@ -52,7 +52,7 @@ impl Health {
                 ("bad", "Some partitions may be out of reach from here.".to_owned())
             }
             _ if self.has_faults && self.away.is_empty() => ("warn", "Clients may feel it.".to_owned()),
-            // Writes depend on min.insync.replicas, which the doctor checks.
+            // Say nothing about writes. They depend on min.insync.replicas, which the doctor checks.
             _ if self.under_replicated > 0 => ("warn", "Everything can be read.".to_owned()),
             _ => (if is_whole { "ok" } else { "warn" }, "Everything can be read and written.".to_owned()),
         };

@@ -53,7 +53,7 @@ impl SavedPlaces {
         let pair = |(partition, start)| match start {
             StartAt::Offset(offset) => format!("{partition}.{offset}"),
             StartAt::Timestamp(millis) => format!("{partition}.t{millis}"),
-            // A scan limits each offset to its log.
+            // These extreme values are safe, because a scan clamps each offset to its log.
             StartAt::Beginning => format!("{partition}.0"),
             _ => format!("{partition}.{}", i64::MAX),
         };

@@ -45,7 +45,7 @@ pub(super) struct ProbeProducer {
 impl ProbeProducer {
     /// Creates the topic if it does not exist. The brokers have the ids 1 to `brokers`.
     pub(super) async fn start(app: &App, brokers: usize) -> milena::Result<Self> {
-        // With two replicas, some partitions have none on a broken broker.
+        // Use only two replicas, so that some partitions are not affected when one broker fails.
         let replicas = |first: usize| {
             (first..first + brokers.min(2)).map(|index| (index % brokers) as i32 + 1).collect()
         };

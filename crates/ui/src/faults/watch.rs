@@ -88,7 +88,7 @@ async fn run_probe(app: &App, brokers: usize, measured: mpsc::Sender<milena::Res
         }
     };
     let mut probe = start().await;
-    // The first records also wait for connections and a producer id.
+    // Discard the first measurements, because those records also wait for connections and a producer id.
     let _ = timeout(2 * WAITS_INTERVAL, probe.run()).await;
     probe.take_waits();
     loop {

@@ -29,7 +29,7 @@ pub(crate) async fn poll(app: Arc<App>) {
         snapshot.largest_lags = largest_lags(&snapshot);
         app.groups.set(snapshot, INTERVAL);
         publish(&app, &app.groups.latest());
-        // The first tab does not wait for the next poll.
+        // Poll immediately when the first tab opens, instead of at the next interval.
         let first_tab = async {
             let mut was_shown = is_shown;
             while std::mem::replace(&mut was_shown, app.live.is_wanted(CHANNEL)) || !was_shown {

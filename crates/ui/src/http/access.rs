@@ -150,7 +150,7 @@ impl Access {
                 list.unwrap_or_default().split(separator).filter_map(|item| item.trim().strip_prefix(prefix));
             values.any(|value| value.as_bytes().ct_eq(token.as_bytes()).into())
         };
-        // Browsers send the cookies of a host to all its ports.
+        // Put the port into the cookie's name, because browsers send the cookies of a host to all its ports.
         let cookie = format!("milena_ui_{}=", self.address.port());
         if has_token(request.uri().query(), '&', "token=") {
             Ok(Some(format!("{cookie}{token}; Path={}/; HttpOnly; SameSite=Strict", self.base_path())))
@@ -165,7 +165,7 @@ impl Access {
     }
 }
 
-/// An unreadable header is empty, not missing. So it fails the checks.
+/// Returns a header's value. One that is not UTF-8 is returned as empty rather than as missing, so that it fails the checks.
 fn header<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
     request.headers().get(name).map(|value| str::from_utf8(value.as_bytes()).unwrap_or_default())
 }
@@ -201,7 +201,7 @@ async fn respond(access: &Access, mut request: Request, next: Next) -> ApiResult
         )
     })?;
     let status = response.status();
-    // The errors of axum's extractors are plain text.
+    // The errors of axum's extractors are plain text, so convert them to JSON.
     if status.is_client_error()
         && response.headers().get("content-type").is_none_or(|name| name != "application/json")
     {

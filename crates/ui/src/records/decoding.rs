@@ -49,7 +49,7 @@ impl DecodedPart {
         if let DecodeOutcome::Unavailable(message) = &self.outcome { Some(message) } else { None }
     }
 
-    /// A string loses its quotes, so that `key=us` finds it.
+    /// Returns the decoded JSON, or else `raw`. A JSON string is returned without its quotes, so that `key=us` finds it.
     fn json_or<'a>(&'a self, raw: Option<&'a [u8]>) -> Option<&'a [u8]> {
         match (&self.outcome, self.json.trim_ascii_end()) {
             (DecodeOutcome::Decoded(_), [b'"', json @ .., b'"'] | json) => Some(json),

@@ -204,7 +204,7 @@ impl Scan {
         out.send_line(json!({ "end": end })).await
     }
 
-    /// `planned_bytes` must still fit the budget.
+    /// Returns why the scan must stop before it reads another `planned_bytes`, if it must.
     fn stop_reason(&self, planned_bytes: usize) -> Option<&'static str> {
         let byte_budget = if self.selection.search.is_empty() { BROWSE_BYTES } else { SEARCH_BYTES };
         let reasons = [
@@ -278,7 +278,7 @@ impl Scan {
             if record.offset < block.offsets.start {
                 continue;
             }
-            // Each unknown schema id costs a request.
+            // Check the time for each record, because each unknown schema id costs a request.
             if self.started_at.elapsed() >= TIME_BUDGET {
                 return Ok(record.offset);
             }

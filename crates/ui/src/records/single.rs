@@ -68,7 +68,8 @@ fn send_in_parts(content_type: &'static str, body: Bytes, permit: OwnedSemaphore
     let response = stream(content_type, move |out| async move {
         let _permit = permit;
         for part in body.chunks(PART_BYTES) {
-            // A slice would keep the whole body in memory. After a timeout, the client sees from the length that bytes are missing.
+            // Copy each part. A slice would keep the whole body in memory. After a timeout, the client sees from the length that bytes are
+            // missing.
             if out.send(Bytes::copy_from_slice(part)).await.is_err() {
                 break;
             }
@@ -170,7 +171,7 @@ pub(crate) async fn produce(
     ] {
         if let (Some(json), Some(schema)) = (bytes, schema) {
             *json = schema.encode(&app, what, json).await?;
-            // A copied header would overrule the new id, and readers would take that id for data.
+            // Remove a copied schema id header. It would take precedence over the new id, which readers would then mistake for data.
             new.headers.retain(|header| header.key != id_header);
         }
     }

@@ -10,7 +10,7 @@ use crate::http::{ApiError, ApiResult};
 /// Returns the metadata of a topic. Polls again for an unknown one, which may be new.
 pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo>> {
     let mut cluster = app.cluster.current().await;
-    // The first poll may have been in flight before this request came.
+    // Try twice, because the first poll may have been in flight before this request came.
     for _ in 0..2 {
         if cluster.topic(name).is_none() && cluster.outage.is_none() && may_exist(app, name).await {
             cluster = app.cluster.refresh().await;

@@ -225,7 +225,7 @@ pub(crate) async fn empty(
     Json(deletion): Json<TopicDeletion>,
 ) -> ApiResult {
     check_confirmation(&name, deletion.confirm.as_deref())?;
-    // The last poll may lack a new partition.
+    // Refresh first, because the last poll may lack a new partition.
     app.cluster.refresh().await;
     let topic = find_topic(&app, &name).await?;
     let ends = topic
@@ -249,7 +249,8 @@ pub(crate) async fn empty(
     Err(ApiError::from(first).with_message(message))
 }
 
-/// Kafka's brokers learn of a change after the controller has answered. The page must not show the old state again.
+/// Waits until the metadata shows a change, so that the page does not show the old state again. Kafka's brokers learn of a change only
+/// after the controller has answered.
 async fn wait_for_partitions(app: &App, topic: &str, is_expected: impl Fn(usize) -> bool) {
     for _ in 0..MAX_POLLS_AFTER_CHANGE {
         let cluster = app.cluster.refresh().await;

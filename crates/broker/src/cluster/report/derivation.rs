@@ -13,7 +13,7 @@ use crate::faults::journal::{ClientAction, ClientIndex};
 const MAX_STEPS: u64 = 600;
 const MIN_STEP_MS: u64 = 250;
 
-/// `gaps` names the evidence that could not be collected.
+/// Builds the report. `gaps` names the evidence that could not be collected.
 pub(super) fn derive_report(facts: &ReportInput, mut gaps: Vec<String>) -> Report {
     let mut findings = writes::lost(facts, &mut gaps);
     findings.extend(writes::written_twice(facts));

@@ -115,7 +115,7 @@ pub(super) fn name_places(places: &[Evidence]) -> String {
     names.join("; ")
 }
 
-/// `1 record`, `2 records`.
+/// Formats a count with its noun, as in `1 record` and `2 records`.
 pub(super) fn count_of(count: u64, thing: &str) -> String {
     format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
 }

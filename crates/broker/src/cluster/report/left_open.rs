@@ -26,7 +26,7 @@ pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
         for txn in log.transactions.iter().filter(|txn| !matches!(txn.end, Some((true, _)))) {
             let Some(first) = appends.get(&(*partition, txn.offsets.start)) else { continue };
             let (Some(client), is_open) = (first.client, txn.end.is_none()) else { continue };
-            // The markers follow the response to EndTxn.
+            // The transaction has ended, and only its markers are still missing. They are written after the response to EndTxn.
             if is_open && ended_at.get(&txn.producer_id) > Some(&first.at) {
                 continue;
             }

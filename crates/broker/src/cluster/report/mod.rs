@@ -116,7 +116,7 @@ impl ReportRequest<'_> {
                         );
                     }
                     Err(gap) => {
-                        // A key may be in this partition.
+                        // Do not compare the keys of this topic, because a missing key may be in the partition that could not be read.
                         facts.expected.keys.retain(|(input, output)| name != input && name != output);
                         has_waited = true;
                         gaps.push(gap);

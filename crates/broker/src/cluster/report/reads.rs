@@ -77,7 +77,7 @@ struct Skip {
 }
 
 fn skips(facts: &ReportInput, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_>) -> Vec<Skip> {
-    // A fetch does not name its group.
+    // A fetch does not name its group, so find the group's fetches through the clients of its members.
     let members =
         facts.journal.members.iter().filter(|member| member.group == group).map(|member| member.client);
     let clients: BTreeSet<ClientIndex> =

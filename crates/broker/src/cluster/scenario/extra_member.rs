@@ -43,7 +43,7 @@ fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
         // Faust and kafka-go label the fields of version 0 with a later version. Their leaders can read what their members write.
         return Some(metadata.clone());
     };
-    // The data of a sticky assignor lists the partitions of the other member.
+    // Do not copy the user data of a sticky assignor, because it lists the partitions of the other member.
     let user_data = user_data.filter(|_| !protocol.contains("sticky")).or(Some(Bytes::new()));
     let subscription = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
     encode_embedded(&subscription, version.min(ConsumerProtocolSubscription::VERSIONS.max))

@@ -162,7 +162,7 @@ impl ScenarioRunner<'_> {
         let leader_of = |work: &Work| {
             partition_of(work).filter(|partition| partition.isr.len() > 1).map(|partition| partition.leader)
         };
-        // A writer has more to lose than a reader.
+        // Prefer a leader that a producer uses, because producers have more to lose than consumers.
         let of_writers: Vec<_> =
             work.iter().filter(|work| work.role == ClientRole::Writer).filter_map(leader_of).collect();
         let leader = self.choose(of_writers).or_else(|| self.choose(work.iter().filter_map(leader_of)));

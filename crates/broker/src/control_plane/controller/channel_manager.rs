@@ -28,7 +28,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Receives the brokers' responses (Kafka: `ControllerEventManager`). A channel sends its next request when the future is done.
 pub(super) trait ControllerEvents: Debug + Send + Sync {
-    /// A broker has handled a request of the controller with this epoch. `failed` has the partitions whose log it cannot use.
+    /// Called when a broker has handled a request of the controller with this epoch. `failed` has the partitions whose log it cannot use.
     fn response_received(
         self: Arc<Self>,
         controller_epoch: i32,
@@ -36,7 +36,7 @@ pub(super) trait ControllerEvents: Debug + Send + Sync {
         failed: Vec<(Arc<str>, i32)>,
     ) -> BoxFuture<'static, ()>;
 
-    /// A broker knows a newer controller than the one with this epoch.
+    /// Called when a broker knows a newer controller than the one with this epoch.
     fn later_controller_found(self: Arc<Self>, controller_epoch: i32) -> BoxFuture<'static, ()>;
 }
 

@@ -474,7 +474,7 @@ impl Controller {
         engine.set_default_min_insync_replicas(lowest);
     }
 
-    /// If the first effect fails, the engine returns to `before`.
+    /// Carries out the engine's pending effects. If the first effect fails, the engine returns to `before`.
     fn run_effects(
         &self,
         mut active: MutexGuard<'_, Option<ActiveController>>,

@@ -339,7 +339,7 @@ impl ControllerEngine {
         let state = Arc::make_mut(&mut self.state);
         for name in &done {
             state.deleting.remove(name);
-            // A new topic with this name has new logs.
+            // Forget the topic's failed replicas, because a new topic with this name gets new logs.
             self.live.values_mut().for_each(|broker| drop(broker.offline.remove(name)));
         }
         self.effects.push_back(Effect::Persist);

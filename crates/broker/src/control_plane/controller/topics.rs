@@ -383,7 +383,7 @@ fn validate_configs(
             .check(&name, &value)
             .unwrap_or_else(|| match config.get(&name) {
                 Some(_) => config.set(&name, &value).map_err(|error| error.to_string()),
-                // Clients match Kafka's text.
+                // Keep Kafka's wording, because clients match on it.
                 None => Err(format!("Unknown topic config name: {name:.200}")),
             })
             .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;

@@ -62,7 +62,8 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
     changes
 }
 
-/// Most changes are new leaders or ISRs for a few partitions of a topic. The other partitions are not written.
+/// Describes the change of a topic for the log. Most changes are new leaders or ISRs for a few partitions, and then only those partitions
+/// are written.
 fn topic_change(name: String, old: Option<&Arc<TopicState>>, new: Option<&Arc<TopicState>>) -> ClusterChange {
     if let (Some(old), Some(new)) = (old, new)
         && (old.id, &old.configs, old.partitions.len()) == (new.id, &new.configs, new.partitions.len())

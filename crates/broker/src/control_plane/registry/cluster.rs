@@ -78,7 +78,7 @@ impl ClusterRegistry {
         config: RegistryConfig,
         cluster_id: Option<&str>,
     ) -> Result<Self, BrokerError> {
-        // The id is a line of meta.properties.
+        // The id must be printable, because it is stored as a line of meta.properties.
         let is_valid =
             |id: &str| (1..=255).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
         if !cluster_id.is_none_or(is_valid) {

@@ -240,7 +240,7 @@ impl RegistryEngine {
         logs: LeaderlessLogs,
     ) -> Result<(), RegistryError> {
         let reported = &mut self.session_mut(broker, epoch)?.broker.leaderless_logs;
-        // Views are compared after each heartbeat, which is quick only for the same `Arc`.
+        // Keep the old `Arc` if nothing has changed. Views are compared after each heartbeat, which is quick only for the same `Arc`.
         if **reported != logs {
             *reported = Arc::new(logs);
         }

@@ -79,7 +79,7 @@ struct LoadedState {
     settings: DynamicSettings,
 }
 
-/// Older files of single brokers have no broker epochs.
+/// The default for older state files of single brokers, which have no broker epochs.
 fn first_broker_epoch() -> i64 {
     1
 }

@@ -200,7 +200,7 @@ pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
     context.transient.silent_removed_at = Some(context.now);
     context.allow_several_batches();
     let mut ids: Vec<String> = context.transient.classic.keys().cloned().collect();
-    // The simulation needs the same order of records in each run.
+    // Sort the ids, because the simulation needs the same order of records in each run.
     ids.sort_unstable();
     for id in ids {
         if let Some(group) = context.transient.classic.get_mut(&id) {

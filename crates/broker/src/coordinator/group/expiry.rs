@@ -80,7 +80,8 @@ fn lost_offsets(
     let (mut records, mut stays) = (Vec::new(), !pending.is_empty());
     for (topic, partitions) in &group.offsets {
         for (partition, offset) in partitions {
-            // A record for this partition would replace the offset of the open transaction.
+            // Skip an offset that a transaction is about to commit. A record for this partition would replace the offset of the open
+            // transaction.
             if !pending.is_empty() && pending.contains(&(topic.clone(), *partition)) {
                 continue;
             }

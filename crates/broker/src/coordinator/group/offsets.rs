@@ -56,7 +56,7 @@ pub(super) fn commit(
     let has_no_member = has_no_epoch && committer.member_id.is_empty() && committer.instance_id.is_none();
     let checked = match context.state.consumer(group) {
         None if context.state.share(group).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
-        // Producers from before KIP-447 send only the group id.
+        // Producers from before KIP-447 send only the group id, so there is no member to check.
         _ if transaction.is_some() && has_no_member => Ok(()),
         Some(group) => {
             let partitions = offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
@@ -147,7 +147,7 @@ pub(super) fn delete_offsets(
     topics: TopicPartitions,
 ) {
     let group = context.state.groups.get(group_id).filter(|group| group.share.is_none());
-    // The log has the members of a classic group only after their SyncGroup.
+    // Look in memory too, because the log has the members of a classic group only after their SyncGroup.
     let classic = context.transient.classic.get(group_id);
     if group.is_none() && classic.is_none() {
         return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));

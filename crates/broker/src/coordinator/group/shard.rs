@@ -35,7 +35,7 @@ impl CoordinatorShard for GroupShard {
     fn on_loaded(context: &mut GroupContext<'_>) {
         classic_membership::load(context);
         consumer_membership::load(context);
-        // Topics may have been deleted while the groups had no coordinator.
+        // Topics may have been deleted while the groups had no coordinator, so check for that now.
         expiry::schedule_deleted_topics_check(context);
         expiry::schedule_offset_expiry(context);
     }

@@ -128,7 +128,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
 
     async fn load(&self) -> Loaded<S> {
         loop {
-            // The semaphore is never closed.
+            // This cannot fail, because the semaphore is never closed.
             let turn = self.loading.clone().acquire_owned().await;
             let partition = Arc::clone(&self.partition);
             let loaded = blocking(move || {
@@ -208,7 +208,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
     fn start_blocking_work(&self, work: Vec<BlockingWork<S>>) {
         let (queue, threads) = (self.own_queue.clone(), Arc::clone(&self.work_threads));
         self.deps.gate.spawn(async move {
-            // The semaphore is never closed.
+            // This cannot fail, because the semaphore is never closed.
             let _thread = threads.acquire().await;
             for work in work {
                 // Each of these fails only when the broker has lost the partition or stops.

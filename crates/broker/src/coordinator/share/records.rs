@@ -117,7 +117,7 @@ impl CoordinatorRecord for ShareStateRecord {
     fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
         let mut key = Decoder::new(key);
         let record_type = key.i16("record type")?;
-        // Both keys have the same fields.
+        // Snapshot keys and update keys have the same fields, so one decoder reads both.
         let key = ShareSnapshotKey::decode(&mut key, KEY_VERSION).map(
             |ShareSnapshotKey { group_id, topic_id, partition }| SharePartitionKey {
                 group_id,

@@ -108,7 +108,7 @@ impl CoordinatorShard for ShareShard {
                 states.insert(key, state);
             }
             ShareStateRecord::Update(key, update) => {
-                // A pruned log can start with updates. A snapshot follows them.
+                // Ignore updates at the start of a pruned log. A later snapshot includes them.
                 let Some(state) = states.get_mut(&key) else { return };
                 state.merge(update.start_offset, &from_state_batches!(update.state_batches));
                 state.leader_epoch = state.leader_epoch.max(update.leader_epoch);

@@ -169,7 +169,7 @@ pub(super) fn end_transaction(
     match status {
         TransactionStatus::Ongoing => {}
         _ if status.needs_markers() => return Err(ErrorCode::CONCURRENT_TRANSACTIONS),
-        // The producer cannot know whether a leader has added a partition, or still will.
+        // Accept the abort of an empty transaction, because the producer cannot know whether a leader has added a partition, or still will.
         _ if end.is_v2 && !end.commit => metadata.started_at_ms = context.now_ms,
         _ => return Err(ErrorCode::INVALID_TXN_STATE),
     }

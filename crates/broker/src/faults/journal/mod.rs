@@ -301,7 +301,7 @@ impl JournalRecorder {
         work.count += 1;
     }
 
-    /// Call it before the reply of the request is queued.
+    /// Records an append. Call this before the response to the request is queued.
     pub(crate) fn record_append(&self, append: SeenAppend) -> Arc<AcknowledgementStatus> {
         let (state, receipt) = (&mut *self.journal.state.lock(), self.connection.receipt());
         if let Some(work) = self.work(state, ClientRole::Writer, append.partition) {

@@ -31,7 +31,7 @@ impl ConnectionTrace {
         }
     }
 
-    /// Only the first call counts.
+    /// Records the end of the connection. Later calls have no effect.
     pub(crate) fn close(&self, is_by_client: bool) {
         self.end.get_or_init(|| (Instant::now(), is_by_client));
     }

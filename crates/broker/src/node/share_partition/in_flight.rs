@@ -155,7 +155,7 @@ impl InFlightRecords {
         })
     }
 
-    /// No record from this offset on is delivered, which limits the locks and the size of the state.
+    /// Returns the end of the delivery window. No record at or above it is delivered, which limits the locks and the size of the state.
     fn window_end(&self, settings: &ShareGroupSettings) -> i64 {
         self.start_offset.saturating_add(settings.max_locks)
     }

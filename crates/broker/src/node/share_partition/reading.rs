@@ -58,7 +58,7 @@ impl ShareReader<'_> {
                 .take()
                 .unwrap_or_else(|| self.memory.reserve_free(self.max_bytes.min(PARTITION_MAX_BYTES)));
             let read = read_log(share, wanted.clone(), self.settings, memory.bytes()).await;
-            // The log was not truncated if this broker is still the leader.
+            // Check that this broker is still the leader, which proves that the log was not truncated during the read.
             share.check()?;
             let (data, aborted) = read?;
             if data.first_offset > wanted.start {
@@ -103,7 +103,7 @@ impl ShareReader<'_> {
                 state.records.skip(next..batch.start);
                 next = batch.end;
             }
-            // A closed session has released its locks already.
+            // Acquire nothing for a closed session, which has already released its locks.
             if self.session.is_closed() {
                 return Vec::new();
             }

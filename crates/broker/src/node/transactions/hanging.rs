@@ -32,7 +32,7 @@ pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
                 unknown.push(old);
             }
         }
-        // A transaction may have ended while the coordinators were asked.
+        // Read them again, because a transaction may have ended while the coordinators were asked.
         open = open_transactions(&broker).await;
         reported.retain(|transaction| open.contains(transaction));
         for hanging in unknown.into_iter().filter(|transaction| open.contains(transaction)) {

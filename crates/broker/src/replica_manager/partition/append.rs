@@ -102,7 +102,7 @@ impl Partition {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, ErrorCode> {
-        // The semaphore is never closed.
+        // This cannot fail, because the semaphore is never closed.
         let permit = Arc::clone(&self.blocking_appends).acquire_owned().await;
         let partition = Arc::clone(self);
         let done = blocking(move || {

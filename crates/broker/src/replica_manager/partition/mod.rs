@@ -531,7 +531,7 @@ impl Partition {
             Ok(changes) => {
                 self.publish(&self.state.lock(), &changes);
                 if changes.high_watermark.is_some() {
-                    // Consumers may read from this follower.
+                    // Wake the waiting fetches, because consumers may read from this follower.
                     self.waiting.wake();
                 }
                 Ok(())

@@ -607,7 +607,7 @@ impl FetcherSession {
     /// Updates the session for the next request. Returns false if the leader has the partition in this state already.
     fn update_partition(&mut self, state: &mut PartitionFetchState, asked: &FetchPartition) -> bool {
         if let Some(known) = &state.in_session {
-            // The leader tracks the high watermarks that it has sent.
+            // Ignore the high watermark in this comparison, because the leader tracks the ones that it has sent.
             let asked = FetchPartition { high_watermark: known.high_watermark, ..asked.clone() };
             if *known == asked {
                 return false;

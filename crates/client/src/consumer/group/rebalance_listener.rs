@@ -27,7 +27,7 @@ use crate::machine::Machine;
 ///
 /// To return an error of your own, wrap it with [`Error::other`].
 pub trait RebalanceListener: Send + 'static {
-    /// These partitions were added. Their records are returned after this method has completed. A
+    /// Called when partitions were added to this member. Their records are returned after this method has completed. A
     /// [seek](GroupControl::seek) has priority over the committed offset.
     fn assigned(
         &mut self,
@@ -37,8 +37,7 @@ pub trait RebalanceListener: Send + 'static {
         async { Ok(()) }
     }
 
-    /// These partitions were revoked, and move to other members when this method has completed. You can still
-    /// commit.
+    /// Called when partitions are revoked. They move to other members when this method has completed. You can still commit.
     fn revoked(
         &mut self,
         _control: &GroupControl,
@@ -47,7 +46,7 @@ pub trait RebalanceListener: Send + 'static {
         async { Ok(()) }
     }
 
-    /// These partitions may already belong to other members. Commits fail.
+    /// Called when this member has lost partitions. They may already belong to other members, so commits fail.
     fn lost(
         &mut self,
         control: &GroupControl,
@@ -151,7 +150,7 @@ async fn call(
     let Some(listener) = listener else { return (event, Ok(())) };
     control.handle.begin_callback(control.clock.now());
     let _guard = CallbackGuard(&control);
-    // A blocking consumer cannot yield to tokio.
+    // Turn off tokio's cooperative scheduling, because a blocking consumer cannot yield to tokio.
     let outcome = tokio::task::unconstrained(listener.lock()).await.handle(&control, &event).await;
     (event, outcome)
 }

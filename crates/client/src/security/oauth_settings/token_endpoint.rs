@@ -49,7 +49,8 @@ fn blocking_provider(
     AnyProvider::new(fetch, |fetch| unblock(move || fetch()))
 }
 
-/// As in Java, the endpoint has its own `ssl.*` options. The trust store for the brokers does not count.
+/// Builds the HTTP client for the token endpoint. As in Java, the endpoint has its own `ssl.*` options. The trust store for the brokers
+/// does not count.
 fn http_client(url: &str, values: &SettingValues, options: &mut JaasOptions) -> SecurityResult<HttpClient> {
     let mut ssl = SslSettings::default();
     for (key, value) in std::mem::take(options) {

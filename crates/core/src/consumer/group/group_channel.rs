@@ -326,7 +326,7 @@ impl GroupChannel {
 
     /// Starts reading partitions whose `assigned` callback has returned.
     pub(super) fn open(&self, partitions: BTreeSet<TopicPartition>) {
-        // The subscription may have changed while the coordinator made this assignment.
+        // The subscription may have changed while the coordinator made this assignment, so hide the topics that it no longer includes.
         self.hide_unsubscribed();
         self.buffer.open(&partitions);
         self.update(|state| state.readers.as_mut().map(|readers| readers.assign(partitions)));

@@ -630,7 +630,7 @@ impl GroupHandle {
             state.is_renewal_due = false;
         }
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
-        // The coordinator would accept offsets without a generation from any consumer.
+        // Refuse offsets while the member has no generation. The coordinator would accept offsets without a generation from any consumer.
         let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
         if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone())) {
             let text = format!(

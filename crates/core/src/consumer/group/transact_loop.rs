@@ -70,7 +70,7 @@ impl TransactLoop {
     /// The producer has failed.
     pub fn begin(&self, polled: FetchedBatches) -> Result<Vec<Result<FetchedBatches>>, TransactionError> {
         self.transactions.begin()?;
-        // A partition that was lost before the poll has no records in this transaction.
+        // A partition that was lost before the poll has no records in this transaction, so that loss need not abort it.
         self.group.consumer().buffer.forget_loss_if_owned(&polled.partition);
         let mut room = self.group.config().consumer.max_poll_records;
         let mut all = vec![Ok(polled)];

@@ -132,7 +132,8 @@ impl PartitionOffsets {
         self.committed = offset;
     }
 
-    /// A poll has moved the position to `end`. `records_end` is the offset after its last record, unless it has passed only markers.
+    /// A poll has moved the position to `end`. `records_end` is the offset after its last record, or `None` if the poll only skipped
+    /// transaction markers.
     pub(super) fn polled(&mut self, end: FetchPosition, records_end: Option<i64>) {
         self.origin.delivered_topic_id = Some(self.origin.topic_id);
         if let Handling::Librdkafka { stores_on_delivery } = self.handling {
@@ -143,7 +144,7 @@ impl PartitionOffsets {
             }
             return;
         }
-        // After a seek back, records that were handled before are in work again.
+        // After a seek back, records that were handled before count as unhandled again.
         self.handled = self.handled_position();
         (self.position, self.work_end) = (Some(end), self.work_end.max(records_end));
         self.catch_up();

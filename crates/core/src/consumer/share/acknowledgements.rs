@@ -195,14 +195,14 @@ impl Acknowledgements {
             }
         }
         self.results.entry(ended.source.partition.clone()).or_insert(Ok(()));
-        // A failed release has the same effect as a successful one.
+        // A failed release has the same effect as a successful one, so it is not reported.
         let is_harmless = matches!(ended.kind, AcknowledgeType::Gap | AcknowledgeType::Release);
         if let Some(error) = result.err().filter(|_| !is_harmless) {
             self.add_failure(&ended.source.partition, ended.first..=ended.last, error);
         }
     }
 
-    /// Stores that a record cannot be acknowledged, because the consumer is closed.
+    /// Notes that a record cannot be acknowledged, because the consumer is closed.
     pub(super) fn fail_record(&mut self, record: &LockedRecord) {
         let offset = record.record.offset;
         self.add_failure(record.partition(), offset..=offset, RequestFailure::Closed.into());

@@ -47,7 +47,7 @@ impl AcquiredBatches {
     ) -> Self {
         ranges.sort_by_key(|range| range.first_offset);
         let (mut next, mut count) = (0, 0);
-        // A faulty broker could send ranges that overlap or run backwards.
+        // Drop invalid ranges, because a faulty broker could send ranges that overlap or run backwards.
         ranges.retain_mut(|range| {
             range.first_offset = range.first_offset.max(next);
             let is_valid = (range.first_offset..i64::MAX).contains(&range.last_offset);

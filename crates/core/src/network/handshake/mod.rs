@@ -312,7 +312,7 @@ impl HandshakeStep for CheckCluster {
             let known =
                 VersionRange::new(FIRST_METADATA_WITH_CLUSTER_ID, ApiKey::Metadata.stable_versions().max);
             return Ok(match versions.latest(ApiKey::Metadata, known).filter(|_| !is_checked) {
-                // Without topics.
+                // The request asks for no topics.
                 Some(version) => Next::Act(HandshakeAction::Send(
                     SharedRequest(Arc::new(MetadataRequest::default())),
                     version,

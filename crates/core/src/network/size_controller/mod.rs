@@ -220,7 +220,7 @@ impl SizeController {
         let for_batches = self.fetched_batch.saturating_mul(FETCH_BATCHES_MIN);
         let has_room_for_batches = for_batches <= self.window.saturating_mul(WINDOW_EXCESS_MAX);
         let wanted = if has_room_for_batches { for_link.max(for_batches) } else { 1 };
-        // The broker delays a response that is smaller than fetch.min.bytes.
+        // The broker delays a response that is smaller than fetch.min.bytes, so ask for at least twice as much.
         let wanted = wanted.max(bounds.min_response.saturating_mul(2));
         let grown_partition = self.partition_fetch.min(bounds.max_grown_partition).max(PARTITION_FETCH_BYTES);
         FetchSizes {
@@ -335,7 +335,8 @@ impl SizeController {
         let carried = bytes as u128 * target_time.as_nanos() / took.as_nanos().max(1);
         let carried = usize::try_from(carried).unwrap_or(usize::MAX);
         let next = carried.min(bytes.saturating_mul(2));
-        // A quick, small request does not show that a larger one would be slow.
+        // Shrink only after a slow request, and grow only after a quick one. A quick, small request does not show that a larger one would
+        // be slow.
         let has_changed = if took > target_time { next < self.window } else { next > self.window };
         if has_changed {
             (self.window, self.is_slow) = (next, next == carried);

@@ -551,7 +551,8 @@ impl Sender {
         }
     }
 
-    /// With transactions, only the coordinator raises the epoch, so a sequence stays until it has done that.
+    /// Whether an idle partition's state can be dropped. With transactions, its sequence numbers must be kept until the coordinator has
+    /// raised the epoch.
     fn can_forget(&self, id: QueueId, state: &ProducerState) -> bool {
         if !state.is_transactional() {
             return true;

@@ -251,7 +251,8 @@ impl Sender {
     }
 }
 
-/// Only a newer epoch proves that there is a new leader. Otherwise the metadata may be outdated.
+/// Whether the batches in flight may be resent to a new leader without waiting for the old one. That needs a higher leader epoch, because
+/// otherwise the metadata may just be outdated.
 fn may_take_back(partition: &PartitionState, retries: u32) -> bool {
     partition.in_flight.iter().all(|in_flight| {
         let batch = &in_flight.batch;

@@ -67,14 +67,15 @@ impl Sender {
         if !partition.awaits_addition {
             return;
         }
-        // The leader may have forgotten the producer since its last transaction, and would accept any sequence number.
+        // Send only one batch at first. The leader may have forgotten the producer since its last transaction, and would accept any
+        // sequence number.
         partition.sequence.is_probing = true;
         let queue = &partition.queue;
         if queue.oldest().is_some() {
             let name = || TopicPartition::new(Arc::clone(&queue.topic), queue.partition);
             state.transaction.new_partitions.entry(id).or_insert_with(name);
         } else if !self.settings.linger.is_zero() {
-            // A new batch of an active partition does not wake the Sender.
+            // A new batch of an active partition does not wake the Sender, so check again after linger.ms.
             self.wake_at = self.wake_at.min(now + self.settings.linger);
         }
     }

@@ -58,7 +58,7 @@ impl TransactionHandle {
     /// Prevents the commit of the open transaction, for example because one of its records was not queued.
     pub fn fail(&self, failure: TransactionFailure) {
         self.update(|calls| {
-            // In any other state, EndTxn may already be in flight.
+            // Fail only an open transaction. In any other state, EndTxn may already be in flight.
             if calls.phase == TransactionPhase::InTransaction {
                 calls.fail(failure);
             }

@@ -173,7 +173,8 @@ impl TransactionManager {
                 return Some(TxnRequest::End { commits: *phase == Phase::Committing });
             }
             Phase::Committing | Phase::Aborting => self.end_transaction(false, turn),
-            // The application may be busy for a long time. Below TV2, the coordinator's own abort would fence this producer.
+            // Abort now, without waiting for the application, which may be busy for a long time. Below transaction version 2, the
+            // coordinator's own abort would fence this producer.
             Phase::AbortableError(_) if turn.state.is_transaction_overdue(turn.now) => {
                 return Some(TxnRequest::End { commits: false });
             }
@@ -339,7 +340,7 @@ impl TransactionManager {
                 None
             }
             _ => {
-                // The broker may still read the request. With a new epoch, that cannot affect the next transaction.
+                // The broker may still read the request, so get a new epoch, which keeps it from affecting the next transaction.
                 turn.state.transaction.needs_new_epoch = true;
                 if let Some(node) = completion.node {
                     turn.client.network.close(

@@ -71,7 +71,8 @@ mod rust {
         with_kept(&DECOMPRESSOR, NO_LEVEL, Decompressor::new, |decompressor| {
             while !input.is_empty() {
                 if let Some(content) = content_size(input, end - out.len())? {
-                    // The decoder would first reserve the content and then the slack, and the second step would double the buffer.
+                    // Reserve everything in one step. The decoder would first reserve the content and then the slack, and the second step
+                    // would double the buffer.
                     out.reserve(content + SLACK);
                 }
                 let read = decompressor.decompress_frame(input, None, end, out).map_err(past_limit)?;

@@ -104,7 +104,7 @@ impl<'a> Call<'a> {
         self.request.query.iter().filter(move |pair| pair.0 == name).map(|pair| pair.1.as_str())
     }
 
-    /// Python sends `True`.
+    /// Reads a boolean parameter. It ignores case, because Python sends `True`.
     fn flag(self, name: &'static str) -> bool {
         self.parameters(name).any(|value| value.eq_ignore_ascii_case("true"))
     }

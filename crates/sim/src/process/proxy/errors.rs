@@ -43,11 +43,11 @@ impl Codes {
 fn is_false_success(api: ApiKey, code: ErrorCode) -> bool {
     match api {
         _ if code.is_ok() => true,
-        // The batch is in the log.
+        // This code would claim that the batch is in the log.
         ApiKey::Produce => code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
-        // The records are not in the log.
+        // This code would claim that the records are not in the log.
         ApiKey::Fetch => code == ErrorCode::OFFSET_OUT_OF_RANGE,
-        // The group has no offsets.
+        // This code would claim that the group has no offsets.
         ApiKey::OffsetFetch => code == ErrorCode::GROUP_ID_NOT_FOUND,
         _ => false,
     }

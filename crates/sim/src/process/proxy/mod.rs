@@ -125,7 +125,7 @@ impl Proxy {
         self.sim.phase() == Phase::Running
     }
 
-    /// Most APIs get no fault, so that the client gets far enough to use the other ones.
+    /// Chooses the fault for a request, if any. Most APIs get no fault, so that the client gets far enough to use the other ones.
     fn fault_for(&self, api: ApiKey) -> Option<(&'static str, Fault)> {
         if self.loses_joins && api == ApiKey::JoinGroup && self.is_active() && self.has_assignment() {
             return self.rng.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));

@@ -12,7 +12,7 @@ pub(crate) const TOO_MANY_OPEN_FILES: &[i32] = &[Errno::MFILE.raw_os_error(), Er
 
 /// Makes `options` create a file that only this user can read.
 pub(crate) fn restrict_to_owner(options: &mut OpenOptions, path: &Path) {
-    // An existing file would keep its owner and its mode. If it cannot be removed, `create_new` fails.
+    // Remove the file first. An existing file would keep its owner and its mode. If it cannot be removed, `create_new` fails.
     let _removed = fs::remove_file(path);
     options.mode(0o600).create_new(true);
 }

@@ -219,7 +219,7 @@ impl<'a> GroupDraft<'a> {
         }
         let mut target = Cow::Borrowed(group.target(id));
         if let Some(member) = group.members.get(id).filter(|_| group.is_assigning()) {
-            // The target may be older than the member's subscription.
+            // The target may be older than the member's subscription, so drop the topics that it no longer subscribes to.
             let topics = topic_sizes(context.cluster, group, member);
             target.to_mut().retain(|(topic_id, _)| topics.contains_key(topic_id));
         }

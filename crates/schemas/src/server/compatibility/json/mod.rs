@@ -124,7 +124,7 @@ impl JsonCheck {
             let compiled = regex_lite::RegexBuilder::new(pattern).size_limit(1 << 16).build();
             self.patterns.insert(pattern.to_owned(), compiled.ok());
         }
-        // The engines differ in what `\s` and `.` match outside of printable ASCII.
+        // Decide only for printable ASCII, because regex engines differ in what `\s` and `.` match elsewhere.
         let is_plain = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
         (self.spend(text.len() + 1) && is_plain).then_some(())?;
         Some(self.patterns.get(pattern)?.as_ref()?.is_match(text))

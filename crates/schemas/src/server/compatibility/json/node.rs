@@ -70,7 +70,7 @@ impl<'a> Node<'a> {
         Self { is_strict: true, ..self }
     }
 
-    /// Since draft 2019-09, `format` is only a note.
+    /// Whether the keyword `format` is validated. Since draft 2019-09, it is only an annotation.
     pub(super) fn checks_formats(self) -> bool {
         self.document.draft <= 7
     }

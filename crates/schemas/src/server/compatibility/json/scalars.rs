@@ -34,7 +34,7 @@ impl Bound {
         let keywords =
             if is_upper { ["maximum", "exclusiveMaximum"] } else { ["minimum", "exclusiveMinimum"] };
         let [plain, exclusive] = keywords.map(|keyword| node.get(keyword));
-        // In draft 4, the second keyword is a flag for the first one.
+        // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are booleans that modify `minimum` and `maximum`.
         let plain =
             plain.and_then(|at| Self::new(at, is_upper, exclusive.is_some_and(|flag| flag == true), kind));
         plain.into_iter().chain(exclusive.and_then(|at| Self::new(at, is_upper, true, kind)))
