@@ -15,8 +15,8 @@ use crate::output::print;
 use crate::settings::Property;
 
 const ERROR_HEADER_PREFIX: &str = "__dlq.errors.";
-/// The original topic has accepted each record once, so the producer accepts whatever fits into its buffer. The topic's limit applies
-/// after compression, so a large record may fit only if it is compressed again.
+/// The default settings of the replaying producer. The original topic has accepted each record once, so the producer accepts whatever fits
+/// into its buffer. The topic's limit applies after compression, so a large record may fit only if it is compressed again.
 const PRODUCER_DEFAULTS: [(&str, &str); 3] =
     [("max.request.size", "33554432"), ("compression.type", "gzip"), ("allow.auto.create.topics", "false")];
 

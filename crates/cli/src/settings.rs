@@ -12,7 +12,8 @@ use zeroize::{Zeroize as _, Zeroizing};
 use crate::output::for_command;
 use crate::say;
 
-/// Ignoring a setting with such a prefix could make a connection less secure than the file asks for.
+/// The prefixes of the settings that are never ignored. Ignoring a setting with such a prefix could make a connection less secure than the
+/// file asks for.
 const SECURITY_PREFIXES: [&str; 3] = ["security.", "ssl.", "sasl."];
 
 /// The plugins of a Java program. A command can use the rest of its file without them.

@@ -248,7 +248,7 @@ struct Chunk {
 }
 
 impl Outbox {
-    /// With this number of chunks or more, no frame is taken from the driver's queue.
+    /// When this many chunks are waiting to be written, no more frames are taken from the driver's queue.
     const CAPACITY: usize = 4 * MAX_SLICES;
 
     fn is_empty(&self) -> bool {

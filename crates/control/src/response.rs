@@ -10,10 +10,11 @@ use serde_json::{Map, Value, json};
 
 use crate::command::Command;
 
-/// Grows if a program for an earlier version could stop working. New commands and fields do not change it.
+/// The version of the protocol. It is raised if a program for an earlier version could stop working. New commands and fields do not change
+/// it.
 pub const PROTOCOL_VERSION: u32 = 1;
 
-/// Longer errors lose their middle. They repeat a part of the request, which can have megabytes.
+/// Longer error messages are shortened in the middle. They can quote a part of the request, which can have megabytes.
 const MAX_ERROR_CHARS: usize = 2000;
 
 /// The fields of a successful response, without `id` and `ok`.

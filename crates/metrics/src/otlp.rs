@@ -15,7 +15,8 @@ pub(crate) const PUSHED_GROUP: &str = "telemetry";
 const DELTA: i32 = 1;
 const CUMULATIVE: i32 = 2;
 
-/// Each data point repeats the name and the labels, so a small payload could otherwise decode to gigabytes.
+/// Limits the memory of a decoded push. Each data point repeats the name and the labels, so a small payload could otherwise decode to
+/// gigabytes.
 const DECODED_BYTES_MAX: usize = 16 << 20;
 const ATTRIBUTES_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 256;

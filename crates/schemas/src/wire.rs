@@ -10,7 +10,7 @@ use milena::record::Part;
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// Messages cannot be nested deeper in a schema.
+/// The maximum number of message indexes in a record, which is the deepest possible nesting of messages.
 const INDEXES_MAX: usize = 32;
 
 /// Names a schema in a record.
@@ -152,7 +152,7 @@ impl<'a> Framed<'a> {
     }
 }
 
-/// Returns the count. A count of 0 stands for the path `[0]`.
+/// Reads the message indexes, and returns how many there are. A count of 0 stands for the path `[0]`.
 #[inline]
 fn read_indexes(bytes: &mut &[u8], indexes: &mut [i32]) -> Option<usize> {
     let mut next = || {

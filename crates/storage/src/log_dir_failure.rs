@@ -16,8 +16,8 @@ type Listener = Box<dyn Fn() + Send + Sync>;
 
 /// Stores the first failure of a log directory. Clones share it.
 ///
-/// Every failed operation counts, also on a full disk, with two exceptions. Errors about a path are not disk errors: a file may be missing
-/// because its topic was deleted. And if the process has no file descriptors or no memory left, only that operation fails.
+/// Every failed operation fails the directory, even on a full disk, with two exceptions. Errors about a path are not disk errors: a file
+/// may be missing because its topic was deleted. And if the process has no file descriptors or no memory left, only that operation fails.
 #[derive(Clone, Default)]
 pub struct LogDirFailureChannel(Arc<SharedFailure>);
 
@@ -65,7 +65,7 @@ impl LogDirFailureChannel {
         result
     }
 
-    /// Reports a failure. Only the first one counts.
+    /// Reports a failure. Only the first one is kept.
     pub(crate) fn report_failure(&self, path: &Path, error: &io::Error) {
         let mut failure = self.0.failure.lock();
         if failure.is_some() {

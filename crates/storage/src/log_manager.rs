@@ -74,7 +74,8 @@ impl LogManagerOptions {
 /// Default of `num.recovery.threads.per.data.dir`.
 const DEFAULT_RECOVERY_THREADS: usize = 2;
 
-/// A sync of the volume also waits for the data of other programs. For fewer logs, their own syncs take less than a third of a second.
+/// The number of logs from which a shutdown syncs the whole volume. That also waits for the data of other programs, so fewer logs are
+/// synced individually, which takes less than a third of a second.
 const DEFAULT_VOLUME_SYNC_LOGS: usize = 256;
 
 /// Written and deleted to check whether a failed directory works again.

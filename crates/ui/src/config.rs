@@ -8,7 +8,7 @@ use milena::properties::{ClientKind, clients_of};
 use milena::{Admin, Consumer, Producer};
 use milena_schemas::SchemaRegistry;
 
-/// The settings of all clients, unless the user has chosen others. A client gets those that it has.
+/// The settings of all clients, unless the user has chosen others. Each client gets only the settings that apply to it.
 const DEFAULTS: [(&str, &str); 4] = [
     ("client.id", "milena-ui"),
     ("default.api.timeout.ms", "15000"),

@@ -34,8 +34,8 @@ const INTERNAL_PREFIX: &str = "MILENA_";
 /// kills a broker waits for this timeout. 1 s still allows for three missed heartbeats on a busy machine.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Each broker knows all others, so memory and start time grow with the square of their number: 100 brokers use 70 MB and start in 3 s, 300
-/// use 1.2 GB and start in 40 s.
+/// The largest cluster that can be started. Each broker knows all others, so memory and start time grow with the square of their number:
+/// 100 brokers use 70 MB and start in 3 s, 300 use 1.2 GB and start in 40 s.
 const MAX_BROKERS: i32 = 100;
 
 type Configure = Box<dyn Fn(&mut BrokerConfig) -> Result<(), BrokerError> + Send + Sync>;

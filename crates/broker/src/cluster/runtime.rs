@@ -9,7 +9,8 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::BrokerError;
 
-/// Tests run in parallel, each with its own cluster. One thread for each core and cluster would be too many.
+/// The maximum number of worker threads of a cluster. Tests run in parallel, each with its own cluster. One thread for each core and
+/// cluster would be too many.
 const MAX_THREADS: usize = 4;
 
 /// The runtime of a cluster. By default the cluster has its own, so that it outlives the runtime of the test that has started it.

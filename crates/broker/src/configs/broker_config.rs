@@ -74,7 +74,7 @@ settings! {
         pub log: LogConfig = LogConfig::default(),
         /// When to sync appended records.
         pub fsync: FsyncPolicy = FsyncPolicy::default(),
-        /// Memory limit for the records in fetch responses to clients, until they are written. Followers do not count.
+        /// Memory limit for the records in fetch responses to clients, until they are written. It does not apply to followers.
         ///
         /// Near the limit, responses get smaller, down to the one batch that each response must have (KIP-74); a response waits until there
         /// is memory for it. A quarter of the memory is reserved for batches of at most a sixteenth of it. A batch that is larger than the

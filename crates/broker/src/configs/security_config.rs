@@ -12,7 +12,7 @@ use crate::BrokerError;
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const LISTENER_PREFIX: &str = "listener.name.";
-/// Kafka's defaults that are not empty. A file can list them although no listener has TLS or SASL.
+/// Kafka's defaults that are not empty. They are accepted even if no listener has TLS or SASL.
 const KAFKA_DEFAULTS: [(&str, &str); 17] = [
     ("connections.max.reauth.ms", "0"),
     ("sasl.enabled.mechanisms", "GSSAPI"),

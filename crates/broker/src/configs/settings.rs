@@ -19,7 +19,7 @@ const TOPIC_SETTINGS_WITH_UNITS: &[(&str, &str, i64)] = &[
     ("log.retention.minutes", "log.retention.ms", 60_000),
     ("log.retention.hours", "log.retention.ms", 3_600_000),
 ];
-/// Names that set the same field. As in Kafka, the first one that is set counts, whatever their order.
+/// Names that set the same field. As in Kafka, the one that comes first in this list wins, regardless of the order in which they are set.
 const SYNONYMS: [&[&str]; 5] = [
     &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
     &["log.roll.ms", "log.roll.hours"],
@@ -27,7 +27,7 @@ const SYNONYMS: [&[&str]; 5] = [
     &["log.dirs", "log.dir"],
     &["node.id", "broker.id"],
 ];
-/// An unknown name with a word that starts like one of these may be a misspelled security setting, or one of a plug-in.
+/// Word prefixes that mark an unknown setting as related to security. It may be misspelled, or belong to a plug-in.
 const SECURITY_WORDS: [&str; 11] =
     ["acl", "auth", "jaas", "listener", "policy", "principal", "sasl", "security", "ssl", "super", "tls"];
 const THREAD_POOLS: [&str; 6] = [

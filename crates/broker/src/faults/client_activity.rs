@@ -8,9 +8,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// More clients are served, but not listed.
+/// The maximum number of clients that are listed. Further clients are still served.
 const MAX_CLIENTS: usize = 500;
-/// The partitions of one client whose silence is measured.
+/// The maximum number of partitions of one client whose silence is measured.
 const MAX_PARTITIONS: usize = 1_000;
 const MAX_NAME_CHARS: usize = 100;
 /// A client without a record in this time before a fault is idle. Its silence is not caused by the fault.

@@ -302,7 +302,8 @@ pub(crate) enum Direction {
     Out,
 }
 
-/// Linux's default maximum. With tokio's 128, clients that connect together wait a second for the retry of their SYN.
+/// The length of the accept queue, which is Linux's default maximum. With tokio's 128, clients that connect together wait a second for the
+/// retry of their SYN.
 const BACKLOG: i32 = os::backlog(4096);
 /// The backlog while connections are blocked. With 0, the kernel would assume a SYN flood.
 const BLOCKED_BACKLOG: i32 = 1;

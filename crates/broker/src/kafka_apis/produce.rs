@@ -53,7 +53,7 @@ const TOPIC_ID_VERSION: i16 = 13;
 const LEADER_HINT_VERSION: i16 = 10;
 /// The length field of an empty message in the oldest format (`LegacyRecord.RECORD_OVERHEAD_V0`).
 const MIN_BATCH_LENGTH: i32 = 14;
-/// Looking up this many partitions takes longer than a switch to another thread.
+/// Above this many partitions, a request is worth moving to another thread, because the lookups take longer than the switch.
 const LARGE_REQUEST_PARTITIONS: usize = 1_000;
 /// Upper limit for `timeout_ms`. Clients use 30 s; a request that asks for weeks must not occupy the broker for that long.
 const MAX_WAIT: Duration = Duration::from_mins(5);

@@ -24,10 +24,10 @@ pub(crate) const LOGS: &str = "logs";
 
 const LOCK_FILE: &str = ".lock";
 const ADDRESS_FILE: &str = "milena.json";
-/// A broker or a cluster overwrites, renames or deletes what it finds under these names.
+/// The entries of a data directory that a broker or a cluster may overwrite, rename or delete.
 const OWN_ENTRIES: [&str; 6] =
     [LOGS, "controller.log", "cluster.log", "broker-1", "retention.json", ADDRESS_FILE];
-/// A broker has used a directory that has one of these files. It creates the lock before any other entry.
+/// The files that show that a broker has used a directory. A broker creates the lock file before any other entry.
 const MARKS: [&str; 3] = [LOCK_FILE, "controller.json", "cluster.json"];
 /// Maximum size of an address file. A valid one has a few hundred bytes.
 const ADDRESS_FILE_MAX: usize = 64 * 1024;

@@ -61,7 +61,7 @@ impl BrokerContext {
         Ok(())
     }
 
-    /// Returns the configuration that results for this broker. Changes `settings` only if that is valid.
+    /// Returns the configuration that results for this broker. Changes `settings` only if the result is valid.
     fn edit_settings(
         &self,
         settings: &mut DynamicSettings,

@@ -336,7 +336,7 @@ pub(crate) struct PartitionRead {
 
 /// Approximate memory use of one partition in a session.
 fn partition_bytes(topic: &TopicKey) -> usize {
-    /// The waiter's registration at the partition, and the entry in the index.
+    /// The memory for the waiter's registration at the partition, and the entry in the index.
     const REGISTRATION: usize = 128;
     size_of::<Option<CachedPartition>>() + topic.name.len() + REGISTRATION
 }

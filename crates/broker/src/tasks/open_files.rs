@@ -8,7 +8,7 @@ use milena_storage::fs::OpenFileCache;
 
 use crate::os;
 
-/// Reserved for other files: listeners, the runtime, locks, the files of the program.
+/// The file descriptors that are reserved for other files: listeners, the runtime, locks, the files of the program.
 const RESERVE: u64 = 32;
 /// Minimum for appending to a log, rolling it and writing its checkpoints at the same time.
 const MIN_LOG_FILES: u64 = 16;

@@ -32,7 +32,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long `-e` waits after an empty assignment. Other members may need two heartbeats of 5 s to hand partitions over.
 const EMPTY_ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// A pattern finds new topics after this time.
+/// The metadata refresh interval with a pattern, and so the time until a new topic is found.
 const PATTERN_METADATA_AGE: (&str, &str) = ("metadata.max.age.ms", "5000");
 
 pub(super) async fn consume(

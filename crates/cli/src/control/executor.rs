@@ -24,7 +24,7 @@ const MAX_WATCHED_PARTITIONS: i32 = 100;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Longer times are cut to this one, because adding them to the current time could overflow.
+/// Longer durations are clamped to this value, because adding them to the current time could overflow.
 const MAX_DURATION: Duration = Duration::from_hours(24 * 365);
 /// The hint for `fsync-fails` if the brokers do not use fsync.
 const NO_FSYNC: &str = "the brokers run with --fsync os, which never syncs before it acknowledges: the fault shows \

@@ -13,7 +13,7 @@ use self::escaped::Escaped;
 use self::timeline::{seconds, write_timeline};
 use crate::output::count;
 
-/// The policy keeps the file from loading or running anything, even if a text was not escaped.
+/// The head of the HTML file. Its content security policy keeps the file from loading or running anything, even if a text was not escaped.
 const HEAD: &str = r#"<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <meta http-equiv="content-security-policy" content="default-src 'none'; style-src 'unsafe-inline'">"#;
 

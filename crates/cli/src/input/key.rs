@@ -71,7 +71,7 @@ fn json_key<'a>(line: &'a [u8], field: &str) -> Result<Option<Cow<'a, [u8]>>, Li
     }
 }
 
-/// Finds a field of an object. If it occurs twice, the last one counts, as in most JSON parsers.
+/// Finds a field of an object. If it occurs twice, the last one wins, as in most JSON parsers.
 struct TopLevel<'f> {
     field: &'f str,
 }

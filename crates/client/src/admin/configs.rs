@@ -122,7 +122,7 @@ pub enum ConfigSource {
 }
 
 impl ConfigSource {
-    /// In the order of Kafka's codes and of the variants.
+    /// All variants, in the order of Kafka's codes.
     const ALL: [(Self, &str); 9] = [
         (Self::Unknown, "unknown"),
         (Self::DynamicTopic, "topic"),

@@ -1,8 +1,8 @@
 //! Builds the report from one or two rounds of probes. This code does no I/O.
 //!
-//! Brokers learn of each change at slightly different times, and a partition has no leader for a moment in each election. So such a
-//! fault counts only if a second round finds exactly the same. If a slow broker leaves no time for that, the first round counts, except
-//! for differences between brokers: their responses were seconds apart.
+//! Brokers learn of each change at slightly different times, and a partition has no leader for a moment in each election. So such a fault
+//! is reported only if a second round finds exactly the same. If a slow broker leaves no time for that, the first round's findings are
+//! reported, except for differences between brokers: their responses were seconds apart.
 
 use std::collections::BTreeSet;
 

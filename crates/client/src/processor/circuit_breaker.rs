@@ -25,7 +25,8 @@ const RECENT_SUCCESS: Duration = Duration::from_secs(2);
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// While the breaker is closed, this is the interval between the retries after an outage, for all records together.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// Each such retry that succeeds lets this many more start at once. So 1,000 waiting records are back in work after five rounds of calls.
+/// After an outage, each successful retry lets this many more start at once. So 1,000 waiting records are running again after five rounds
+/// of calls.
 const CREDITS_PER_RECOVERY: usize = 4;
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 

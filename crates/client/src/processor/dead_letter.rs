@@ -8,7 +8,7 @@ use crate::consumer::records::ConsumerRecord;
 use crate::error::{ErrorCode, Result};
 use crate::producer::client::Producer;
 
-/// A long error must not make the dead letter too large for its topic.
+/// Error messages are truncated to this size, so that they cannot make a dead letter too large for its topic.
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
 #[derive(Debug)]

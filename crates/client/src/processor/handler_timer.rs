@@ -23,8 +23,8 @@ use milena_core::time::Instant;
 
 use crate::dependency::{CallEnd, WaitCause};
 
-/// After this many answers, a handler is taken to be in a loop, and its further answered calls count as its own work. The number is high,
-/// because a slow database could turn a good record that needs more calls into a dead letter.
+/// After this many completed dependency calls, a handler is assumed to be in an endless loop, and its further calls count as its own work.
+/// The number is high, because a slow database could turn a good record that needs more calls into a dead letter.
 const ANSWERS_MAX: u32 = 1_000;
 /// A poll that takes this long counts as blocking the thread. A shorter one is ordinary work, and causes no warning.
 const BLOCKING_POLL: Duration = Duration::from_micros(50);

@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use super::circuit_breaker::{BreakerState, CircuitBreaker};
 use super::offset_window::Place;
 
-/// Probes prefer untried records. One in this many prefers a retry, because the dependency of the tried records may be back while
-/// that of the untried ones is still down.
+/// Probes normally use a record that has not been tried yet, but one in this many retries a failed record. The failed records may use a
+/// dependency that is back, while the untried ones use one that is still down.
 const PROBES_PER_RETRY: u64 = 8;
 
 /// A partition with a reader. Its index is used again after the reader is released.

@@ -31,7 +31,7 @@ pub struct Backoff {
 impl Backoff {
     /// Without a pause, a failing handler would use a whole CPU core.
     const PAUSE_MIN: Duration = Duration::from_millis(1);
-    /// Keeps the arithmetic of pauses in its range.
+    /// An upper limit for pauses, which keeps their arithmetic from overflowing.
     const PAUSE_MAX: Duration = Duration::from_hours(24 * 365);
 
     /// Five attempts, with pauses that begin with `first_pause` and double up to 10 s. Each differs by up to 20 % at random.
@@ -94,7 +94,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// With an interval of 0, commits without offsets would follow each other without a pause.
+    /// The shortest commit interval. With an interval of 0, commits without offsets would follow each other without a pause.
     const COMMIT_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
     pub(super) fn next_commit_at(&self, now: Instant) -> Instant {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::SecurityResult;
 use super::token::{AnyProvider, Token};
 
-/// Logins keep waiting through this number of retriable errors. Then they fail, so that callers see the reason.
+/// Waiting logins tolerate this number of retriable errors. Then they fail, so that callers see the reason.
 const SILENT_RETRIES: u32 = 3;
 /// Tokens with a longer lifetime are refreshed as if they had this one.
 const LIFETIME_MAX: Duration = Duration::from_secs(365 * 24 * 3600);

@@ -19,7 +19,8 @@ use tokio_rustls::client::TlsStream;
 use super::{ChannelBuilder, Connector};
 use crate::security::TlsConfigSource;
 
-/// rustls alone reads 4 KiB at a time. The system calls would cost more than the decryption.
+/// The size of the buffer between the socket and rustls, which by itself reads 4 KiB at a time. That many system calls would cost more than
+/// the decryption.
 const READ_BUFFER_SIZE: usize = 128 << 10;
 /// The maximum of encrypted bytes that wait for the socket. One system call writes them.
 const WRITE_BUFFER_SIZE: usize = 256 << 10;

@@ -17,7 +17,8 @@ use crate::requests::{
     commit_results, committed_offsets, list_offsets_request, listed_offsets, of_topic, offsets_of_group,
 };
 
-/// The coordinator writes the partitions of a request as one record batch, which must fit into message.max.bytes.
+/// The maximum number of partitions in one request. The coordinator writes the partitions of a request as one record batch, which must fit
+/// into message.max.bytes.
 pub const WRITTEN_PARTITIONS_MAX: usize = 1_000;
 
 /// A call that changes offsets of one group. Its only item is the group, with the error code of each partition.

@@ -120,7 +120,7 @@ pub(crate) struct Slot<T> {
 }
 
 impl<T> Slot<T> {
-    /// Passes the result to the caller. Only the first result counts.
+    /// Passes the result to the caller. Later calls have no effect.
     pub(crate) fn complete(&mut self, result: Result<T>) {
         if let Some(sender) = self.sender.take() {
             self.status.waiting.fetch_sub(1, Ordering::Relaxed);

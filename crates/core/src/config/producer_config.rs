@@ -232,7 +232,8 @@ impl ProducerConfig {
     /// The compression level of the selected codec (KIP-390). `None` for its default.
     #[must_use]
     pub fn compression_level(&self) -> Option<i32> {
-        /// For large batches, level 6 needs 40 to 80 % more time, and saves 1 to 3 % of the bytes (docs/dev/performance.md).
+        /// One below Java's default. For large batches, level 6 needs 40 to 80 % more time, and saves 1 to 3 % of the bytes
+        /// (docs/dev/performance.md).
         const DEFAULT_GZIP_LEVEL: i32 = 5;
         match self.compression {
             Compression::None | Compression::Snappy => None,

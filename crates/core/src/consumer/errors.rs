@@ -153,7 +153,7 @@ pub(crate) fn commit_timed_out(waited: Duration, cause: &str, cluster: &Cluster)
     Error::new(ErrorKind::of_timeout(cluster), Fault::Environment, text).retriable(true)
 }
 
-/// A subscribed topic cannot be read. The member continues with the others, and asks for this one again.
+/// A subscribed topic cannot be read. The member continues with the others, and keeps requesting this topic's metadata.
 pub(crate) fn topic_refused(topic: &Arc<str>, code: ErrorCode) -> Error {
     Error::from_code(code).in_topic(topic).context(format!("cannot subscribe to topic `{topic}`"))
 }

@@ -415,7 +415,8 @@ impl BatchOrigin {
     }
 }
 
-/// The batches of a partition are copied at once up to this size. That costs little beside the other work for a partition.
+/// Up to this size, a partition's batches are copied out of the response immediately. That costs little compared with the other work for a
+/// partition.
 pub(super) const COPIED_SLICE_MAX: usize = 4 << 10;
 
 /// A fetch response whose memory the batches of its partitions share.

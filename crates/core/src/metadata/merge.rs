@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo};
 use crate::network::NodeId;
 use crate::sync::AtomicU64;
 
-/// From this Metadata version on the leader epochs in responses are reliable (KAFKA-9212).
+/// From this Metadata version on, the leader epochs in responses are reliable (KAFKA-9212).
 const RELIABLE_EPOCHS_FROM: i16 = 9;
 
 /// After this many consecutive responses with an older leader epoch, the client accepts the older epoch. A single such response usually

@@ -22,7 +22,7 @@ const OLDEST_VERSION: i16 = 1;
 /// The oldest Metadata version that can disable the automatic creation of topics.
 const OLDEST_VERSION_WITHOUT_CREATION: i16 = 4;
 
-/// If a metadata request has no response after this time, the updater sends it to another broker too. The first response counts.
+/// If a metadata request has no response after this time, the updater sends it to another broker too. The first response wins.
 const HEDGE_AFTER: Duration = Duration::from_millis(250);
 
 /// While an unresponsive broker leads partitions, the updater asks for their leaders at this interval.

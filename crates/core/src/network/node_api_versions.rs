@@ -25,7 +25,7 @@ impl NodeApiVersions {
         Self { features_epoch, features, ..self }
     }
 
-    /// Returns the epoch of the finalized features, and the level of this one. A missing feature has level 0.
+    /// Returns the epoch of the finalized features, and the level of the feature `name`. A missing feature has level 0.
     pub(crate) fn finalized_feature(&self, name: &str) -> (i64, i16) {
         (self.features_epoch, self.features.get(name).copied().unwrap_or(0))
     }

@@ -25,7 +25,7 @@ use crate::time::Instant;
 /// latency.
 const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// The reason if a handshake waits too long for the SASL mechanism.
+/// The disconnect reason that is reported if a handshake waits too long for the SASL mechanism.
 pub(super) const NO_CREDENTIALS: &str = "the login is still waiting for its token, key or Kerberos ticket";
 
 /// The state of a connection.

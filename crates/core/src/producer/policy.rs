@@ -6,7 +6,8 @@ use crate::config::{Compatibility, ProducerConfig};
 
 /// The pause after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only writes the markers of the previous transaction.
 pub(crate) const CONCURRENT_BACKOFF: Duration = Duration::from_millis(20);
-/// After this number of short pauses, a marker's partition is probably unavailable, and the usual backoff applies.
+/// The number of quick retries after CONCURRENT_TRANSACTIONS. If they do not help, a partition that needs the previous transaction's marker
+/// is probably unavailable, and the usual backoff applies.
 pub(crate) const CONCURRENT_RETRIES: u32 = 25;
 
 /// What a producer promises about the records of a partition. Each level includes the promises of those before it.

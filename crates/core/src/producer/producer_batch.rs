@@ -81,7 +81,7 @@ pub(crate) struct EarlyAttempts {
 }
 
 impl EarlyAttempts {
-    /// Notes that the batch was sent again without waiting for a response. Only the first time counts.
+    /// Notes that the batch was sent again without waiting for a response. Later calls have no effect.
     pub(crate) fn begin(&mut self, until: Instant) {
         self.until.get_or_insert(until);
     }

@@ -113,7 +113,7 @@ impl EndTransactionMarker {
 
     /// Returns the marker of a control batch. `None` for other batches, and if compaction has removed the record.
     pub fn from_batch(batch: &RecordBatch) -> Option<Self> {
-        /// Control batches are small, and brokers never compress them.
+        /// The size limit for a decompressed control batch. Control batches are small, and brokers never compress them.
         const MAX_INFLATED_BYTES: usize = 64 * 1024;
         if !batch.is_control() {
             return None;

@@ -16,7 +16,7 @@ use crate::client::ClientEvent;
 use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use crate::{Offset, TopicPartitionList};
 
-/// While this many commits have no result, asynchronous ones are deferred and merged.
+/// While this many commits are pending, asynchronous ones are deferred and merged.
 const COMMITS_MAX: usize = 1_000;
 
 /// The result of a commit. None if there was nothing to commit.

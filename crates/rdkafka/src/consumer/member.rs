@@ -22,7 +22,8 @@ use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
 use crate::statistics::ConsumerGroup;
 use crate::{Offset, Statistics, TopicPartitionList};
 
-/// A rebalance that has waited for the main queue at this many checks is reported. That is half of max.poll.interval.ms at most.
+/// If the program has not polled the main queue for a pending rebalance after this many checks, that is reported. The checks take at most
+/// half of max.poll.interval.ms.
 const STALLED_CHECKS: u32 = 2;
 
 pub(super) struct ConsumerCore {

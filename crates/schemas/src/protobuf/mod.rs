@@ -22,7 +22,7 @@ use self::fields::FieldInfo;
 use crate::codec::{Codec, DEPTH_MAX, check_name};
 use crate::error::{Error, ErrorKind, Result};
 
-/// A schema in a registry has no file name. This is Confluent's.
+/// The file name for a schema from a registry, which has none of its own. Confluent uses the same name.
 const FILE_NAME: &str = "default";
 
 /// A Protobuf file with its imports.

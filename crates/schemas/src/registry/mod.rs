@@ -381,7 +381,7 @@ impl SchemaRegistry {
         self.worker().run(Box::pin(async move { registry.0.rest.call(method, &path, &body).await })).await
     }
 
-    /// Adds the texts of the direct and indirect references, each after its own. Of two versions with one name, the first counts.
+    /// Adds the texts of the direct and indirect references, each after its own. If two versions have the same name, the first one wins.
     fn resolve<'a>(
         &'a self,
         schema: &'a Schema,

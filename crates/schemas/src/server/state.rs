@@ -219,7 +219,7 @@ impl State {
         Ok(ParsedSchema::parse_registered(content.format(), &content.schema, &texts)?)
     }
 
-    /// Adds each schema after those that it needs. Of several references with one name, the first one counts.
+    /// Adds each schema after those that it needs. Of several references with one name, the first one wins.
     fn collect_references<'a>(
         &'a self,
         references: &'a [Reference],

@@ -164,7 +164,7 @@ impl<'a> DistinguishedName<'a> {
         split(self.0)?.into_iter().map(part).collect()
     }
 
-    /// Compares as Java does: case, spaces and the type of string do not count.
+    /// Compares as Java does: case, spaces and the type of string are ignored.
     pub(super) fn matches(self, other: DistinguishedName<'_>) -> bool {
         self.0 == other.0 || self.canonical().is_some_and(|own| Some(own) == other.canonical())
     }

@@ -15,7 +15,7 @@ use super::certificate::{CertificateFields, DistinguishedName, PeerRole};
 use super::rsa_pss;
 use crate::error::SecurityError;
 
-/// The keys of this build, for the advice in errors.
+/// The key types that this build supports, for the advice in errors.
 pub(super) const SUPPORTED_KEYS: &str = if cfg!(feature = "p521") {
     "RSA with at least 2048 bits, P-256, P-384, P-521 or Ed25519"
 } else {

@@ -25,7 +25,7 @@ const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 /// The first byte of a point with both coordinates. TLS allows no other form.
 const UNCOMPRESSED: u8 = 4;
 
-/// OpenSSL signs certificates with SHA-256 also on this curve.
+/// The hashes that are accepted with P-521. They include SHA-256, which OpenSSL uses even on this curve.
 static VERIFIERS: [P521Verifier; 3] = [
     P521Verifier { id: alg_id::ECDSA_SHA256, hash: |message| Sha256::digest(message).to_vec() },
     P521Verifier { id: alg_id::ECDSA_SHA384, hash: |message| Sha384::digest(message).to_vec() },

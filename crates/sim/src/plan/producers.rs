@@ -10,7 +10,7 @@ use crate::choices::{DrawnSettings, SeedChoices, Setting, spread};
 const INT_MAX: i64 = i32::MAX as i64;
 const TRUE_OR_FALSE: &[&str] = &["true", "false"];
 
-/// The values with which a producer can deliver small records.
+/// The producer's settings, restricted to values with which a producer can deliver small records.
 pub(crate) const PRODUCER: &[Setting] = &[
     Setting::not_drawn("transactional.id", "the plan of the transactions sets it"),
     Setting::not_drawn("transaction.timeout.ms", "the plan of the transactions draws it"),

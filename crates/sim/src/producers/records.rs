@@ -18,7 +18,7 @@ const HEADERS: &[Header<'static>] = &[
 ];
 /// The maximum size of the padding of a plain record.
 const PLAIN_PADDING: usize = 80;
-/// Larger records would make most seeds expensive.
+/// The usual limit for the size of a record. Larger records would make most seeds expensive.
 const USUAL_SIZE_MAX: usize = 64 << 10;
 const SIZE_MAX: usize = 1_100_000;
 const DAY_MS: i64 = 86_400_000;

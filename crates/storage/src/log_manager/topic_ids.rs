@@ -22,7 +22,7 @@ const MAX_STALE_LINES: usize = 1_000;
 /// `partition.metadata` in the log's directory is written without a sync, so it may be empty after a power cut. Without an id, the log of a
 /// deleted topic could be used for a new topic with the same name.
 ///
-/// Format: one line `topic partition id` for each log. The last line for a log counts.
+/// Format: one line `topic partition id` for each log. The last line for a log wins.
 #[derive(Debug)]
 pub(super) struct TopicIdJournal {
     fs: SharedFileSystem,

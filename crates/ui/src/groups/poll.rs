@@ -14,7 +14,8 @@ use crate::http::Paging;
 use crate::records::{SHORT_POLL_MS, first_record};
 
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The lag in seconds costs one Fetch for each group. With more lagging groups, they take turns.
+/// The maximum number of Fetch requests in one poll. Measuring a group's lag in seconds takes one, so with more lagging groups they take
+/// turns.
 const MAX_FETCHES: usize = 20;
 
 pub(crate) async fn poll(app: Arc<App>) {

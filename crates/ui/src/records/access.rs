@@ -16,12 +16,12 @@ use crate::app::place::Place;
 use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};
 
-/// fetch.max.wait.ms of a consumer that seeks. Its next fetch waits for the one in flight.
+/// fetch.max.wait.ms of a consumer that seeks. It is short, because the fetch after a seek has to wait for the one in flight.
 pub(crate) const SHORT_POLL_MS: u32 = 10;
 /// The time that leaders get for a response, while a broker is known to be silent.
 const SILENT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) const MAX_PROGRESS_PARTITIONS: usize = 200;
-/// About the bytes of a record without key, value and headers.
+/// The approximate size of a record without key, value and headers.
 const RECORD_OVERHEAD: usize = 8;
 
 /// The records that a request asks for.

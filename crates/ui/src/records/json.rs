@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::decoding::{DecodeOutcome, DecodedPart, RecordDecoder};
 use super::fields::FieldPath;
 
-/// The bytes of a value in a list.
+/// How many bytes of a value are shown in a list.
 const ROW_BYTES: usize = 1024;
 const MAX_COLUMNS: usize = 12;
 const CELL_BYTES: usize = 200;

@@ -10,7 +10,7 @@ use super::fields::{Content, FieldPath};
 const MAX_TERMS: usize = 32;
 /// The limit for the program of one text, and for its cache (behaviour ui_06).
 const MAX_FINDER_BYTES: usize = 512 << 10;
-/// The operators with the orders that match. `:` has none: it looks for a part of the text.
+/// The operators, each with the comparison results that it accepts. `:` has none, because it searches for a substring.
 const OPERATORS: [(&str, &[Ordering]); 8] = [
     ("==", &[Equal]),
     ("!=", &[Less, Greater]),

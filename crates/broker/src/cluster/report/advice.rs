@@ -44,7 +44,7 @@ const LIBRDKAFKA_TIMEOUT: &str = "Try socket.timeout.ms=5000.";
 const KAFKA_PYTHON_TIMEOUT: &str = "Try request_timeout_ms=5000.";
 const FRANZ_GO_TIMEOUT: &str = "Try kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(3 * time.Second) and \
                                 kgo.MetadataMinAge(1 * time.Second).";
-/// A fetch waits up to 5 s, and kafkajs does not refresh its metadata after a timeout.
+/// The advice about timeouts for kafkajs. A fetch waits up to 5 s, and kafkajs does not refresh its metadata after a timeout.
 const KAFKAJS_TIMEOUT: &str =
     "Try requestTimeout: 6000, and metadataMaxAge: 5000 for the producer and the consumer.";
 /// Hides the row for any library.

@@ -7,7 +7,7 @@ use super::facts::{ReportInput, name_places, seconds};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{ClientAction, ClientIndex, FaultScope, Millis, SeenMember};
 
-/// A transaction of a running client that is open for less time without a fault is normal work.
+/// A running client's transaction is reported only if it stays open this long while there is no fault.
 const MIN_BLOCK: Millis = 5_000;
 
 pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {

@@ -22,7 +22,7 @@ const UNREPLICATED_HOLD: Duration = Duration::from_millis(700);
 /// The longest time between two restarts, for a client that has not found the new leaders yet.
 const RESTART_HOLD: Duration = Duration::from_secs(5);
 const LOST_RESPONSES: usize = 3;
-/// The retry of a lost response must succeed before the next one is lost.
+/// The pause between two lost responses, which lets the client's retry succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 const ANY_WORK: &str = "kept working on";
 

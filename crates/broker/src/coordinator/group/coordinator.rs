@@ -137,7 +137,7 @@ impl GroupCoordinator {
             .await
     }
 
-    /// Fetches the committed offsets for `topics`, or all of them if that is None. `member` is the sender's member id and epoch.
+    /// Fetches the committed offsets for `topics`, or all of them if it is `None`. `member` is the sender's member id and epoch.
     pub(crate) async fn offsets(
         &self,
         group_id: String,

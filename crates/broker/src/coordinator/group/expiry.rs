@@ -34,7 +34,7 @@ pub(super) fn schedule_offset_expiry(context: &mut GroupContext<'_>) {
     context.set_timer(GroupTimer::Cleanup(Cleanup::Expiry, None), at);
 }
 
-/// Cleans up the next groups after `after`, or the first ones if that is None.
+/// Cleans up the next groups after `after`, or the first ones if it is `None`.
 pub(super) fn clean_up(context: &mut GroupContext<'_>, cleanup: Cleanup, after: Option<String>) {
     let bound = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
     let (mut records, mut checked_groups, mut last) = (Vec::new(), 0, None);

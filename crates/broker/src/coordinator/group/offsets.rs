@@ -96,8 +96,8 @@ pub(super) fn write_marker(context: &mut GroupContext<'_>, to: Responder<()>, ma
     context.respond(to, Ok(()));
 }
 
-/// Fetches the committed offsets for `topics`, or all of them if that is None. The response leaves out partitions without
-/// an offset. `member` is the id and epoch of the sender, if it is a member of a consumer group.
+/// Fetches the committed offsets for `topics`, or all of them if it is `None`. The response leaves out partitions without an offset.
+/// `member` is the id and epoch of the sender, if it is a member of a consumer group.
 pub(super) fn fetch(
     context: &mut GroupContext<'_>,
     to: Responder<FetchedOffsets>,

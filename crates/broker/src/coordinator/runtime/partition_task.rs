@@ -303,7 +303,7 @@ impl<S: CoordinatorShard> RuntimeDeps<S> {
     }
 }
 
-/// Small, so that the memory for loading does not grow with the log. The process may keep a large buffer after its use.
+/// How much of the log is read at a time. It is small, so that the memory for loading does not grow with the log.
 const READ_CHUNK_BYTES: usize = 64 * 1024;
 /// The largest decompressed batch. Brokers do not accept batches near this size.
 const MAX_BATCH_INFLATED: usize = 64 * 1024 * 1024;

@@ -186,7 +186,7 @@ fn encode<S: CoordinatorShard>(
     Ok(batches.freeze())
 }
 
-/// When `ends` has this many keys, the first removal of replicated ones takes place.
+/// Replicated keys are first removed from `ends` when it reaches this size.
 const FIRST_PRUNE: usize = 1_024;
 
 /// The responses of one partition that wait for the high watermark to advance. Kafka: `DeferredEventQueue`.

@@ -79,7 +79,8 @@ impl SharePartitionManager {
         session.close(&self.settings(&session.group_id));
     }
 
-    /// Attaches a session to a share partition. Also returns whether that is new, so that the caller must start its task.
+    /// Attaches a session to a share partition. Also returns whether the share partition was just created, in which case the caller must
+    /// start its task.
     pub(crate) fn attach(
         &self,
         group_id: &str,

@@ -184,7 +184,7 @@ impl FetchBuffer {
         self.with(|state| std::mem::take(&mut state.lost).into_keys().next_back())
     }
 
-    /// Forgets the lost partitions, unless the uncommitted records of this one were lost too.
+    /// Forgets the lost partitions, unless the uncommitted records of `partition` were lost too.
     pub(in crate::consumer) fn forget_loss_if_owned(&self, partition: &TopicPartition) {
         self.with(|state| {
             if state

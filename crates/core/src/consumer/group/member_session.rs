@@ -98,7 +98,7 @@ impl MemberSession {
         self.timeout_at.unwrap_or(Instant::FAR_FUTURE)
     }
 
-    /// Returns the time since the last turn, if that was a freeze.
+    /// Returns the time since the last turn, if it was long enough to suggest that the process was frozen.
     pub(super) fn begin_turn(&mut self, now: Instant) -> Option<Duration> {
         let gap = Some(now - self.last_turn.take()?).filter(|gap| *gap >= self.freeze_time)?;
         self.check = FreezeCheck::Due;

@@ -31,7 +31,7 @@ const LEAVING: i32 = -1;
 /// pause doubles from here to its interval.
 const FIRST_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A member that fails to leave holds no records, so the close does not wait long for it.
+/// How long a close waits to leave the group. It is short, because a member that fails to leave holds no records.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends the heartbeats, and passes the coordinator's assignments to the fetcher.

@@ -13,7 +13,7 @@ use super::{HandshakeAction, HandshakeError, HandshakeStep, Next};
 use crate::authentication::{SaslBytes, SaslCommand, SaslStep};
 use crate::network::{NodeApiVersions, Response, SharedRequest};
 
-/// From this version on SaslAuthenticate ends with one byte for its tagged fields.
+/// From this version on, SaslAuthenticate ends with one byte for its tagged fields.
 const FIRST_FLEXIBLE_VERSION: i16 = 2;
 
 /// The parts of security.protocol.

@@ -285,9 +285,9 @@ fn ranges(response: &ApiVersionsResponse) -> impl Iterator<Item = (i16, VersionR
     response.api_keys.iter().map(|api| (api.api_key, VersionRange::new(api.min_version, api.max_version)))
 }
 
-/// From this ApiVersions version on the broker checks the cluster id and the node id itself.
+/// From this ApiVersions version on, the broker checks the cluster id and the node id itself.
 const FIRST_VERSION_WITH_IDENTITY: i16 = 5;
-/// From this version on metadata responses contain the cluster id.
+/// From this version on, metadata responses contain the cluster id.
 const FIRST_METADATA_WITH_CLUSTER_ID: i16 = 2;
 
 /// Compares the cluster id in a metadata response with the expected one.

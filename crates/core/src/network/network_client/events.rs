@@ -21,8 +21,8 @@ use crate::time::Instant;
 /// The limit for the array elements of a response in a handshake. The longest real array has the brokers of the cluster.
 const HANDSHAKE_ELEMENTS_MAX: usize = 1 << 16;
 
-/// Any other response may have one element for this many bytes of milena.response.max.bytes. By default, that is enough for the
-/// metadata of 400,000 partitions with three replicas.
+/// After the handshake, a response may have one array element for every this many bytes of milena.response.max.bytes. By default, that is
+/// enough for the metadata of 400,000 partitions with three replicas.
 const BYTES_PER_ELEMENT: usize = 32;
 
 /// The minimum limit for array elements. Fetch responses may exceed milena.response.max.bytes, so a low value of that setting must not
@@ -274,7 +274,8 @@ fn response_to(request: &InFlightRequest, body: Bytes, max_response_size: usize)
     Response { version: request.version, body, elements_max }
 }
 
-/// A shorter session gets a new connection, because Kafka refuses two logins on one connection within a second.
+/// The shortest SASL session that is renewed on its connection. A shorter one needs a new connection, because Kafka refuses two logins on
+/// one connection within a second.
 const RENEWABLE_LIFETIME_MIN: Duration = Duration::from_secs(2);
 /// A connection is used at least this long, so that a very short session cannot cause logins at full speed.
 const SESSION_USE_MIN: Duration = Duration::from_millis(100);

@@ -200,7 +200,7 @@ impl NetworkClient {
     }
 }
 
-/// One request to several brokers: if a broker does not respond in time, the next one gets the request too. The first response counts.
+/// One request to several brokers: if a broker does not respond in time, the next one gets the request too. The first response wins.
 ///
 /// It lists the brokers that have not responded yet, in the order in which they got the request.
 #[derive(Debug, Default)]

@@ -24,7 +24,7 @@ use crate::config::DEFAULT_BATCH_SIZE;
 
 /// The target transfer time of a request is request.timeout.ms divided by this number.
 const TIMEOUT_PARTS: u32 = 30;
-/// The response time of a smaller request says nothing about the speed of the link.
+/// The smallest request that is timed. The response time of a smaller one says nothing about the speed of the link.
 const MEASURED_BYTES_MIN: usize = 8 << 10;
 
 /// The number of responses for which a new ceiling holds. Each failed probe multiplies it by the same number.
@@ -40,7 +40,7 @@ pub(crate) const PARTITION_FETCH_BYTES: usize = 1 << 20;
 /// The initial size limit of a fetch, before the speed of the link is known. Even at 25 kB/s, such a fetch takes only a third of
 /// request.timeout.ms.
 const FIRST_FETCH_BYTES: usize = 256 << 10;
-/// A fetch may always be on the link for this many round trips. Otherwise the link would be idle for much of the time.
+/// The transfer of a fetch is always allowed to take this many round trips. Otherwise the link would be idle for much of the time.
 const FETCH_ROUND_TRIPS: u32 = 16;
 /// A fetch that needs this many times its allowed time shows that the link has turned slow.
 const OVERDUE_FACTOR: u32 = 12;
@@ -49,8 +49,8 @@ const DISTANT_ROUND_TRIP: Duration = Duration::from_millis(3);
 /// A fetch that has needed this many round trips has used its link well enough.
 const WELL_USED_ROUND_TRIPS: u32 = 8;
 const PARTITION_FETCH_GROWTH: usize = 4;
-/// A broker cuts the last batch of a response, and the next fetch gets that batch again. With room for this many batches, that wastes
-/// at most 6 % of the link.
+/// The minimum fetch size, in batches. A broker truncates the last batch of a response, and the next fetch gets that batch again. With room
+/// for this many batches, that wastes at most 6 % of the link.
 const FETCH_BATCHES_MIN: usize = 16;
 /// A fetch may exceed the window by this factor to make room for `FETCH_BATCHES_MIN` batches. If the batches are too large even for that,
 /// each fetch asks for a single batch.

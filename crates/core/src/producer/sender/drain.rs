@@ -445,7 +445,8 @@ const COMPRESSION_GROUP_BYTES: usize = 128 << 10;
 /// The maximum number of jobs per node at the same time, enough to use 8 processors. Meanwhile new records stay in their queues.
 const JOBS_MAX: usize = 8;
 
-/// The next batch may compress less well than the last one. If it then exceeds its limit, it is split and compressed again.
+/// A safety margin for the estimated compression ratio. The next batch may compress less well than the last one. If it then exceeds its
+/// limit, it is split and compressed again.
 const RATIO_MARGIN: f64 = 0.85;
 
 /// Compresses batches on other threads before they are sent. Batches are grouped, because each finished job wakes the driver.

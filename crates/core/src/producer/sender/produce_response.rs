@@ -24,7 +24,7 @@ use crate::producer::producer_batch::ProducerBatch;
 use crate::time::Instant;
 use crate::work;
 
-/// From this version on the client must respect throttle_time_ms itself (KIP-219).
+/// From this version on, the client must respect throttle_time_ms itself (KIP-219).
 const FIRST_VERSION_TO_THROTTLE: i16 = 6;
 
 impl InFlightProduce {

@@ -127,7 +127,7 @@ impl Sender {
                 }
             }
         }
-        // Do not request again while a refresh is pending: the response to the first request would no longer count.
+        // Do not request again while a refresh is pending: the response to the first request would then be treated as outdated.
         if !metadata.update_requested() {
             metadata.request_update(RefreshReason::UnknownLeader);
         }

@@ -27,12 +27,12 @@ use crate::time::Instant;
 /// From this version, InitProducerId can raise the epoch of a running producer (KIP-360).
 const INIT_WITH_EPOCH: i16 = 3;
 const INIT_WITH_TWO_PHASES: i16 = 6;
-/// Later versions of AddPartitionsToTxn are for brokers.
+/// The last version of AddPartitionsToTxn for clients. Later ones are for brokers.
 const ADD_PARTITIONS_OF_CLIENTS: i16 = 3;
 /// From this version, TxnOffsetCommit has the membership (KIP-447).
 const OFFSETS_WITH_MEMBER: i16 = 3;
 const OFFSETS_WITH_TOPIC_NAMES: i16 = 5;
-/// From this version, EndTxn and TxnOffsetCommit select TV2.
+/// From this version, EndTxn and TxnOffsetCommit select transaction version 2 (KIP-890).
 const FIRST_OF_TV2: i16 = 5;
 
 const NO_IDENTITY: ProducerIdentity = ProducerIdentity { id: -1, epoch: -1 };

@@ -1,4 +1,4 @@
-//! Avro: the rules of "Schema Resolution" in its specification. As in Java's library, logical types do not count.
+//! Avro: the rules of "Schema Resolution" in its specification. As in Java's library, logical types are ignored.
 
 use std::collections::{HashMap, HashSet};
 use std::ptr;

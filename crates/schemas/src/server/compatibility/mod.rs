@@ -18,7 +18,7 @@ pub(super) struct Level {
     pub(super) is_backward: bool,
     /// Earlier versions can read its data.
     pub(super) is_forward: bool,
-    /// The number of earlier versions that count.
+    /// The number of earlier versions that are checked.
     pub(super) versions: usize,
 }
 

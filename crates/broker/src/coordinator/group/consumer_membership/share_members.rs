@@ -21,7 +21,7 @@ use crate::coordinator::group::share::simple_assignor;
 const LEAVE_EPOCH: i32 = -1;
 /// The heartbeat interval while an assignment is being prepared. In Kafka, a new member waits for a full interval.
 const ASSIGNING_INTERVAL: Duration = Duration::from_millis(200);
-/// Members of share groups do not own partitions.
+/// The owned partitions of a share group's member: always none, because such members do not own partitions.
 const NOT_OWNED: OwnedPartitions<'_> = OwnedPartitions(Some(&[]));
 
 /// A ShareGroupHeartbeat request, and its sender.

@@ -133,7 +133,7 @@ pub(crate) fn begin_alter(
     Ok(plan.begin(context, group_id))
 }
 
-/// Begins to delete the state of these topics, or of all if that is None.
+/// Begins to delete the state of these topics, or of all if it is `None`.
 pub(crate) fn begin_delete(
     context: &mut GroupContext<'_>,
     group_id: &str,

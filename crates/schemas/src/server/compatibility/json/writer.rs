@@ -90,7 +90,8 @@ impl<'a> Written<'a> {
 
     /// Narrows the values to those that fit `node`.
     pub(super) fn add(&mut self, node: Node<'a>) {
-        /// Further nodes are left out, which only widens the description.
+        /// The maximum number of nodes in a description. Leaving out further ones is safe, because it only makes the description less
+        /// strict.
         const MAX_NODES: usize = 100;
         let mut open = vec![node];
         while let Some(node) = open.pop() {
