@@ -111,6 +111,7 @@ impl Sockets {
     ) {
         let end = tokio::select! {
             biased;
+            () = proxy.wait_for_replacement() => Err(io::ErrorKind::ConnectionReset.into()),
             end = self.carry_requests(&buffers, stream.clone(), &proxy, broker) => end,
             end = self.carry_responses(&buffers, stream, &proxy) => end,
             () = self.addresses.wait_for_silence(broker) => return,

@@ -177,6 +177,14 @@ impl ProxyConnection {
         Self { proxy: Arc::clone(proxy), broker, changes: Mutex::default(), is_old, is_of_other_cluster }
     }
 
+    /// Waits until the broker at the other end is replaced by an upgraded one, or by one of the right cluster. Like a real restart, that
+    /// ends idle connections too, so a client never has connections to the old and the new broker at the same time.
+    pub(super) async fn wait_for_replacement(&self) {
+        while self.proxy.is_active() || !(self.is_old || self.is_of_other_cluster) {
+            self.proxy.sim.phase_changed.notified().await;
+        }
+    }
+
     /// Returns the frame that the broker gets. Both have their length prefix. An error resets the connection.
     pub(super) async fn pass_request(&self, frame: Bytes) -> io::Result<Bytes> {
         let Proxy { sim, client, size_limit, .. } = &*self.proxy;
@@ -195,9 +203,6 @@ impl ProxyConnection {
                 frame.len()
             );
             sim.visit("wire: a request was too large for the proxy");
-            return Err(io::ErrorKind::ConnectionReset.into());
-        }
-        if (self.is_old || self.is_of_other_cluster) && !self.proxy.is_active() {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         let mut body = Decoder::new(frame.slice(4..));
