@@ -35,6 +35,13 @@ pub(super) fn check(history: &History) -> Vec<String> {
         let Refused { at, broker, topic_id, partition, leader_epoch, offset } = *refused;
         let may_be_gone = history.may_be_removed(topic_id, partition, offset, at)
             || history.lost_from(topic_id, partition).is_some_and(|lost| lost <= offset);
+        // Before Metadata version 9, a consumer fetches without a leader epoch, so a former leader answers it as a follower.
+        let newest_epoch = || {
+            let own =
+                history.leaders.iter().filter(|of| (of.topic_id, of.partition) == (topic_id, partition));
+            own.filter(|leader| leader.at <= at).fold(-1, |newest, leader| leader.leader_epoch.max(newest))
+        };
+        let leader_epoch = if leader_epoch < 0 { newest_epoch() } else { leader_epoch };
         if history.is_leader(broker, topic_id, partition, leader_epoch) && !may_be_gone {
             violations.push(format!(
                 "refused: a leader does not know an offset that was visible before: {refused:?}"
