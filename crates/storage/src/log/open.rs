@@ -52,10 +52,10 @@ impl Log {
         now_ms: i64,
     ) -> Result<Self> {
         let dir = log_dir.join(topic_partition.dir_name());
-        let files = LogFiles::prepare(&fs, &dir)?;
+        let mut files = LogFiles::prepare(&fs, &dir)?;
         let topic_id = open_topic_id(&*fs, &dir.join(PARTITION_METADATA_FILE), options.topic_id)?;
         let (epochs_file, mut leader_epochs) = LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
-        let opened = open_segments(&fs, &dir, files.segments.clone(), &options, &mut leader_epochs, now_ms)?;
+        let opened = open_segments(&fs, &dir, &mut files, &options, &mut leader_epochs, now_ms)?;
         let mut damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
         let lost_segment = files.first_lost_segment(&opened.segments);
@@ -73,7 +73,15 @@ impl Log {
         let expected_start = files.start_marker.map(|marker| marker.max(options.log_start_offset));
         let first_gap = expected_start.filter(|start| *start < first).or(opened.first_gap).or(lost_segment);
         let integrity = check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
-        let integrity = remember_damage(&*fs, &dir, files.damage_marker, integrity)?;
+        if let LogIntegrity::Damaged { from_offset } = integrity {
+            files.mark_damage(&*fs, &dir, from_offset)?;
+        }
+        let integrity =
+            files.damage_marker.map_or(integrity, |from_offset| LogIntegrity::Damaged { from_offset });
+        for base in files.indexes_between_segments() {
+            let path = segment_file(&dir, base, INDEX_SUFFIX);
+            fs.remove_file(&path).at(&path)?;
+        }
         let recovery_point = if options.clean_shutdown { log_end_offset } else { options.recovery_point };
         let mut log = Self {
             shared: Arc::new(SharedLog {
@@ -281,34 +289,6 @@ fn check_integrity(
     }
 }
 
-/// Adds the damage that an earlier start has marked to what this start has found, and marks the result on disk.
-///
-/// Recovery removes the signs of damage, such as half a batch or the index of a lost segment. What remains is a gap in the offsets, which
-/// is normal in a compacted log. Without the marker, a broker that crashes again before the repair would take its log for complete, join the
-/// ISR, and later lead without records that the other replicas still have.
-fn remember_damage(
-    fs: &dyn FileSystem,
-    dir: &Path,
-    marked: Option<i64>,
-    found: LogIntegrity,
-) -> Result<LogIntegrity> {
-    let from_offset = match (found, marked) {
-        (LogIntegrity::Damaged { from_offset }, _) if from_offset < marked.unwrap_or(i64::MAX) => from_offset,
-        (_, Some(from_offset)) => {
-            tracing::warn!(dir = %dir.display(), "the log is still damaged: records are lost unless another replica has them");
-            return Ok(LogIntegrity::Damaged { from_offset });
-        }
-        (_, None) => return Ok(found),
-    };
-    let marker = segment_file(dir, from_offset, DAMAGED_SUFFIX);
-    match marked {
-        Some(old) => fs.rename(&segment_file(dir, old, DAMAGED_SUFFIX), &marker).at(&marker)?,
-        None => drop(fs.open(&marker, OpenMode::Create).at(&marker)?),
-    }
-    fs.sync_dir(dir).at(dir)?;
-    Ok(found)
-}
-
 /// The topic id from `partition.metadata`. If the file has none, writes `known` to it.
 fn open_topic_id(fs: &dyn FileSystem, path: &Path, known: Option<Uuid>) -> Result<Option<Uuid>> {
     match (read_partition_metadata(fs, path), known) {
@@ -370,8 +350,33 @@ impl LogFiles {
     /// gap.
     fn first_lost_segment(&self, segments: &[Arc<LogSegment>]) -> Option<i64> {
         let mut gaps = segments.windows(2).map(|pair| pair[0].next_offset()..pair[1].base_offset());
-        let orphans: Vec<_> = self.offset_indexes.difference(&self.segments).collect();
+        let orphans: Vec<_> = self.indexes_between_segments().collect();
         gaps.find(|gap| orphans.iter().any(|base| gap.contains(base))).map(|gap| gap.start)
+    }
+
+    /// The base offsets of the offset indexes that have no segment, but lie between two segments.
+    fn indexes_between_segments(&self) -> impl Iterator<Item = i64> {
+        let span = self.segments.first()..self.segments.last();
+        self.offset_indexes
+            .difference(&self.segments)
+            .filter(move |base| span.contains(&Some(*base)))
+            .copied()
+    }
+
+    /// Records on disk that records are missing from this offset on, unless a lower offset is marked already.
+    ///
+    /// Recovery removes the signs of damage, such as half a batch or the index of a lost segment, so it must call this first. What remains
+    /// is a gap in the offsets, which is normal in a compacted log. Without the marker, a broker that crashes again before the repair would
+    /// take its log for complete, join the ISR, and later lead without records that the other replicas still have.
+    fn mark_damage(&mut self, fs: &dyn FileSystem, dir: &Path, from_offset: i64) -> Result<()> {
+        let marker = segment_file(dir, from_offset, DAMAGED_SUFFIX);
+        match self.damage_marker {
+            Some(old) if old <= from_offset => return fs.sync_dir(dir).at(dir),
+            Some(old) => fs.rename(&segment_file(dir, old, DAMAGED_SUFFIX), &marker).at(&marker)?,
+            None => drop(fs.open(&marker, OpenMode::Create).at(&marker)?),
+        }
+        self.damage_marker = Some(from_offset);
+        fs.sync_dir(dir).at(dir)
     }
 
     /// Creates the directory if it does not exist, completes interrupted compactions, and deletes temporary files.
@@ -395,9 +400,15 @@ impl LogFiles {
             start_marker: entries.iter().filter_map(|entry| parse_start_marker(&entry.name)).max(),
             damage_marker: offsets_in_names(&entries, DAMAGED_SUFFIX).pop_first(),
         };
+        if files.damage_marker.is_some() {
+            tracing::warn!(dir = %dir.display(), "the log is still damaged: records are lost unless another replica has them");
+        }
+        let signs_of_damage: Vec<_> =
+            files.indexes_between_segments().map(|base| (base, INDEX_SUFFIX)).collect();
         for name in entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()) {
             let is_temporary = TEMPORARY_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
             let is_orphan = parse_segment_file(name)
+                .filter(|file| !signs_of_damage.contains(file))
                 .is_some_and(|(base, suffix)| INDEXES.contains(&suffix) && !files.segments.contains(&base));
             let is_old_marker = parse_start_marker(name).is_some_and(|at| Some(at) != files.start_marker);
             if is_temporary || is_orphan || is_old_marker {
@@ -439,7 +450,7 @@ fn offsets_in_names(entries: &[DirEntry], suffix: &str) -> BTreeSet<i64> {
 fn open_segments(
     fs: &SharedFileSystem,
     dir: &Path,
-    bases: BTreeSet<i64>,
+    files: &mut LogFiles,
     options: &LogOptions,
     epochs: &mut LeaderEpochFileCache,
     now_ms: i64,
@@ -450,7 +461,7 @@ fn open_segments(
     // batches.
     let is_all_deleted = options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
     let lacks_epochs = epochs.entries().is_empty() && !is_all_deleted;
-    let mut bases = bases.into_iter().peekable();
+    let mut bases = files.segments.clone().into_iter().peekable();
     while let Some(base) = bases.next() {
         let segment = Arc::new(LogSegment::open(&**fs, dir, base, now_ms)?);
         let next_base = bases.peek().copied();
@@ -483,16 +494,24 @@ fn open_segments(
         // A crash damages only data after the recovery point. A corrupt batch before it costs only the rest of its own segment
         // (`LogLoader.recoverLog`).
         let is_cut = |next| unflushed && (cut > 0 || is_lost_tail(end, next));
-        match next_base {
-            Some(next) if next < end || is_cut(next) => break,
-            Some(next) => {
-                let is_gap = end.max(options.log_start_offset) < next;
-                if is_gap && (cut > 0 || !options.config.cleanup_policy.compact) {
-                    opened.first_gap.get_or_insert(end);
-                }
-                segment.seal()?;
-            }
-            None => {}
+        let ends_the_log = next_base.is_some_and(|next| next < end || is_cut(next));
+        let is_gap = next_base.is_some_and(|next| end.max(options.log_start_offset) < next);
+        if is_gap && !ends_the_log && (cut > 0 || !options.config.cleanup_policy.compact) {
+            opened.first_gap.get_or_insert(end);
+        }
+        if let Some(from_offset) = opened.first_gap
+            && (cut > 0 || ends_the_log)
+        {
+            files.mark_damage(&**fs, dir, from_offset)?;
+        }
+        if recovered {
+            segment.finish_recovery(cut)?;
+        }
+        if ends_the_log {
+            break;
+        }
+        if next_base.is_some() {
+            segment.seal()?;
         }
     }
     for base in bases {

@@ -82,8 +82,8 @@ impl LogSegment {
     }
 
     /// Recovers the segment without trusting its files (Kafka: `LogSegment.recover`). Keeps complete batches with a correct CRC and
-    /// increasing offsets, truncates the file after the last of them, and rebuilds the indexes. Calls `on_batch` for each batch. Returns
-    /// the number of removed bytes.
+    /// increasing offsets, and calls `on_batch` for each of them. Returns the number of bytes after the last one. It changes no file, so
+    /// [`finish_recovery`](Self::finish_recovery) must follow.
     pub(crate) fn recover(
         &self,
         index_interval_bytes: u64,
@@ -115,14 +115,18 @@ impl LogSegment {
         }
         self.next_offset.store(next_offset, Ordering::Release);
         self.size.store(valid, Ordering::Release);
-        if valid < len {
-            self.file.truncate(valid).at(&self.path)?;
+        Ok(len - valid)
+    }
+
+    /// Removes the `invalid_bytes` that [`recover`](Self::recover) has found, and writes the rebuilt indexes.
+    pub(crate) fn finish_recovery(&self, invalid_bytes: u64) -> Result<()> {
+        if invalid_bytes > 0 {
+            self.file.truncate(self.size()).at(&self.path)?;
             // A power cut could otherwise restore the damaged batch, in a segment that the next recovery does not check.
             self.sync_data()?;
         }
         self.offset_index.write_rebuilt()?;
-        self.time_index.write_rebuilt()?;
-        Ok(len - valid)
+        self.time_index.write_rebuilt()
     }
 
     /// Writes all batches again, starting with the one that contains `offset`. After a failed sync, the operating system may keep pages in

@@ -127,7 +127,7 @@ fn elections_73_log_without_its_first_segment_is_damaged() {
 /// Recovery leaves only a gap in the offsets, which compaction could have made too.
 #[test]
 fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
-    for is_deleted in [true, false] {
+    for (is_deleted, operations) in (0..30).flat_map(|operations| [(true, operations), (false, operations)]) {
         let fs = disk();
         let mut log = open(&fs, options(small_segments(200)));
         fill(&mut log, 6);
@@ -142,6 +142,12 @@ fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
         }
         let mut options = options(compacted());
         options.recovery_point = recovery_point;
+        // The first recovery is killed after this number of changes, all of which have reached the disk.
+        let faulty = FaultyFileSystem::new(Arc::clone(&fs));
+        faulty.cut_power_after(operations);
+        let first = Log::open(Arc::new(faulty), Path::new("data"), topic_partition(), options.clone(), NOW);
+        assert!(first.is_ok() || operations < 29, "the loop must cover the whole recovery");
+        drop(first);
         for _ in 0..3 {
             assert_eq!(open(&fs, options.clone()).integrity(), LogIntegrity::Damaged { from_offset });
         }
