@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use milena::metadata::{Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport};
-use milena::{Admin, ErrorKind, Fault};
+use milena::{Admin, ErrorKind};
 use serde_json::{Value, json};
 
 use crate::Outcome;
@@ -47,7 +47,7 @@ async fn show(admin: &Admin, args: &MetadataArgs, metadata_timeout: Duration) ->
         let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
         let text =
             format!("no broker has returned metadata within {} ms{cause}", metadata_timeout.as_millis());
-        milena::Error::new(ErrorKind::Unreachable, Fault::Peer, text)
+        milena::Error::new(ErrorKind::Unreachable, text)
     })?;
     if let Some(missing) = args.topics.iter().find(|topic| view.cluster.topic(topic).is_none()) {
         return Err(anyhow!("there is no topic {missing}. `milena topics list` shows the existing ones"));

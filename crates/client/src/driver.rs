@@ -23,7 +23,7 @@ use tokio::time::sleep_until;
 
 use crate::clock::Clock;
 use crate::connection::{self, Outgoing};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::machine::Machine;
 use crate::meters::DriverMeter;
 use crate::security::SaslExchange;
@@ -77,11 +77,7 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     max_frame: usize,
 ) -> Result<DriverHandle> {
     let failed = |error: std::io::Error| {
-        Error::new(
-            ErrorKind::System,
-            Fault::Environment,
-            format!("cannot start the client's driver: {error}"),
-        )
+        Error::new(ErrorKind::System, format!("cannot start the client's driver: {error}"))
     };
     if let Some(metrics) = engine.metrics() {
         metrics.set_wall_clock(clock.wall());

@@ -1,4 +1,4 @@
 //! The errors of the client. The core defines them.
 
-pub use milena_core::error::{Advice, BoxError, Error, ErrorClass, ErrorKind, Fault, Result};
+pub use milena_core::error::{Advice, BoxError, Error, ErrorKind, Result};
 pub use milena_protocol::ErrorCode;

@@ -214,7 +214,7 @@ pub use consumer::standalone::{Consumer, ConsumerBuilder};
 pub use dependency::{DependencyError, Unavailable, dependency};
 #[doc(hidden)]
 pub use error::Advice;
-pub use error::{BoxError, Error, ErrorClass, ErrorCode, ErrorKind, Fault, Result};
+pub use error::{BoxError, Error, ErrorCode, ErrorKind, Result};
 pub use milena_core::cluster::TopicPartition;
 pub use milena_core::record::Record;
 pub use producer::builder::ProducerBuilder;

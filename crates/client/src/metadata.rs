@@ -13,7 +13,7 @@ pub use milena_core::metadata::{MetadataView, RefreshReason, RefreshReport};
 pub use milena_protocol::Uuid;
 
 use crate::clock::Clock;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::process::fork_error;
 
 /// The current metadata of a client, and its changes.
@@ -94,7 +94,7 @@ impl MetadataWatch {
                 let failures: Vec<&str> =
                     view.connection_failures.values().map(|failure| &**failure).collect();
                 let text = format!("no broker can be reached: {}", failures.join("; "));
-                return Err(Error::new(ErrorKind::Unreachable, Fault::Environment, text).retriable(true));
+                return Err(Error::new(ErrorKind::Unreachable, text).retriable(true));
             }
             changed.await;
         }

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// The number of forks between the first process with a client and this one.
 static FORKS: AtomicU32 = AtomicU32::new(0);
@@ -43,7 +43,7 @@ impl Process {
 #[cold]
 pub(crate) fn fork_error(maybe_written: bool) -> Error {
     let text = "the client was created before a fork, and works only in the parent process: create a new client after the fork";
-    Error::new(ErrorKind::Closed, Fault::Caller, text).fatal(true).with_maybe_written(maybe_written)
+    Error::new(ErrorKind::Closed, text).fatal(true).with_maybe_written(maybe_written)
 }
 
 #[cfg(unix)]

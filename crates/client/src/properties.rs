@@ -14,7 +14,7 @@ use milena_core::consumer::share::ShareConfig;
 pub use milena_security::ClientProperties;
 
 pub use self::config_providers::ConfigProviders;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// A kind of client. Each kind has its own settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ pub fn parse(text: &str) -> Result<Vec<(String, String)>> {
 }
 
 fn unreadable(source: &str, reason: &dyn Display) -> Error {
-    Error::new(ErrorKind::Config, Fault::Caller, format!("cannot read settings from {source}: {reason}"))
+    Error::new(ErrorKind::Config, format!("cannot read settings from {source}: {reason}"))
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
-pub use milena_protocol::Fault;
 use milena_protocol::records::RecordsError;
 use milena_protocol::{DecodeError, ErrorCode};
 
@@ -27,10 +26,19 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// Any error of the application's code, such as a `Serializer` or a `TokenProvider`.
 pub type BoxError = Box<dyn StdError + Send + Sync>;
 
-/// Why a call, a record or a partition failed. One pointer, and cheap to clone.
+/// Why a call, a record or a partition failed. It has the size of one pointer, and is cheap to clone.
 ///
-/// The text explains what failed, for which topic or address, why, and what to do. Use [`kind`](Self::kind) in a
-/// `match`.
+/// The text is meant for people: it says what failed, for which topic or address, why, and what to do. A program uses
+/// [`kind`](Self::kind) to find out what happened, and [`code`](Self::code) if it needs the broker's exact error.
+///
+/// To decide how to continue, take the first row that applies:
+///
+/// | if | then |
+/// |---|---|
+/// | [`is_fatal`](Self::is_fatal) | This client is unusable. Stop, or remove the cause and build a new client. |
+/// | [`is_abortable`](Self::is_abortable) | Abort or drop the transaction, and begin another one. |
+/// | [`is_retriable`](Self::is_retriable) | Repeat the call later. If [`maybe_written`](Self::maybe_written), that can duplicate the record. |
+/// | none of these | Repeating the call does not help until the cause is removed. |
 #[derive(Clone)]
 pub struct Error(Arc<Details>);
 
@@ -125,24 +133,9 @@ impl ErrorKind {
     }
 }
 
-/// How an application continues after an error of a transaction (KIP-1050).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum ErrorClass {
-    /// Repeat the same call.
-    Retriable,
-    /// Abort or drop the transaction. The producer can then begin another one.
-    Abortable,
-    /// Build a new producer, and continue from the committed offsets.
-    ApplicationRecoverable,
-    /// A setting, a right or the program must be changed. A new producer would fail in the same way.
-    Configuration,
-}
-
 #[derive(Clone)]
 struct Details {
     kind: ErrorKind,
-    fault: Fault,
     code: Option<ErrorCode>,
     topic: Option<Arc<str>>,
     partition: Option<i32>,
@@ -159,7 +152,7 @@ struct Details {
 impl Error {
     /// Wraps an error of the application, for example in a `RebalanceListener`.
     pub fn other(error: impl Into<BoxError>) -> Self {
-        Self::new(ErrorKind::Other, Fault::Caller, error)
+        Self::new(ErrorKind::Other, error)
     }
 
     /// Returns the error that [`other`](Self::other) has wrapped, if it has this type.
@@ -175,12 +168,6 @@ impl Error {
     /// The broker's error code, if a broker answered with one.
     pub fn code(&self) -> Option<ErrorCode> {
         self.0.code
-    }
-
-    /// Returns where the cause is: in the caller, in the broker or network, in a limit of time or memory, or
-    /// in this client.
-    pub fn fault(&self) -> Fault {
-        self.0.fault
     }
 
     /// Returns the topic, if the error concerns one.
@@ -219,35 +206,19 @@ impl Error {
     pub fn is_abortable(&self) -> bool {
         self.0.is_abortable
     }
-
-    /// Returns how to continue after this error of a `TransactionalProducer`.
-    pub fn class(&self) -> ErrorClass {
-        let is_of_setup =
-            matches!(self.kind(), ErrorKind::Config | ErrorKind::NotAuthorized | ErrorKind::Unsupported);
-        if self.is_abortable() {
-            ErrorClass::Abortable
-        } else if self.is_retriable() {
-            ErrorClass::Retriable
-        } else if self.is_fatal() && !is_of_setup {
-            ErrorClass::ApplicationRecoverable
-        } else {
-            ErrorClass::Configuration
-        }
-    }
 }
 
 /// Creates errors. Not part of the API.
 #[doc(hidden)]
 impl Error {
     /// Creates an error that is neither retriable nor fatal. `cause` is its text.
-    pub fn new(kind: ErrorKind, fault: Fault, cause: impl Into<BoxError>) -> Self {
-        Self::of_cause(kind, fault, cause.into())
+    pub fn new(kind: ErrorKind, cause: impl Into<BoxError>) -> Self {
+        Self::of_cause(kind, cause.into())
     }
 
-    fn of_cause(kind: ErrorKind, fault: Fault, cause: BoxError) -> Self {
+    fn of_cause(kind: ErrorKind, cause: BoxError) -> Self {
         Self(Arc::new(Details {
             kind,
-            fault,
             code: None,
             topic: None,
             partition: None,
@@ -263,7 +234,7 @@ impl Error {
 
     /// The error of an invalid setting.
     pub fn config(cause: impl Into<BoxError>) -> Self {
-        Self::new(ErrorKind::Config, Fault::Caller, cause)
+        Self::new(ErrorKind::Config, cause)
     }
 
     /// The error of a broker, with the usual text of its code.
@@ -271,27 +242,25 @@ impl Error {
         Self::of_code(code, format!("{code}: {}", code.message()))
     }
 
-    /// The error of a broker, with another text. The code determines the kind, the fault and the retry rule.
+    /// The error of a broker, with another text. The code determines the kind and the retry rule.
     pub fn of_code(code: ErrorCode, cause: impl Into<BoxError>) -> Self {
-        Self::new(ErrorKind::of(code), code.fault(), cause)
-            .with_code(Some(code))
-            .retriable(code.is_retriable())
+        Self::new(ErrorKind::of(code), cause).with_code(Some(code)).retriable(code.is_retriable())
     }
 
     /// The error of a response that lacks a requested item.
     pub fn incomplete(missing: &str) -> Self {
-        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's response lacks {missing}"))
+        Self::new(ErrorKind::Corrupt, format!("the broker's response lacks {missing}"))
     }
 
     /// The error of records that cannot be decoded.
     pub fn of_records(partition: &TopicPartition, offset: i64, error: &RecordsError) -> Self {
         let text = format!("{partition} at offset {offset}: {error}");
-        Self::new(ErrorKind::Corrupt, Fault::Peer, text).at(partition).at_offset(offset)
+        Self::new(ErrorKind::Corrupt, text).at(partition).at_offset(offset)
     }
 
     /// The error of an invalid call for a partition.
     pub fn misuse(partition: &TopicPartition, what: &str) -> Self {
-        Self::new(ErrorKind::Refused, Fault::Caller, format!("{partition}: {what}")).at(partition)
+        Self::new(ErrorKind::Refused, format!("{partition}: {what}")).at(partition)
     }
 
     /// The error that a broker returned for a topic, if `code` is one; `message` is the broker's text.
@@ -404,13 +373,13 @@ impl From<ConfigError> for Error {
 impl From<AuthenticationFailure> for Error {
     fn from(failure: AuthenticationFailure) -> Self {
         let code = failure.code;
-        Self::new(ErrorKind::NotAuthenticated, Fault::Caller, failure).with_code(code)
+        Self::new(ErrorKind::NotAuthenticated, failure).with_code(code)
     }
 }
 
 impl From<DecodeError> for Error {
     fn from(error: DecodeError) -> Self {
-        Self::new(ErrorKind::Corrupt, Fault::Peer, format!("the broker's response cannot be read: {error}"))
+        Self::new(ErrorKind::Corrupt, format!("the broker's response cannot be read: {error}"))
     }
 }
 

@@ -8,26 +8,11 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct ErrorCode(pub i16);
 
-/// The origin of an error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// The broker or the network.
-    Peer,
-    /// The program, its configuration or its permissions.
-    Caller,
-    /// A limit of time or memory.
-    Environment,
-    /// A bug in this client: please report it.
-    Bug,
-}
-
 /// The class of the exception in Kafka's client.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     /// Not retriable.
     Fatal,
-    /// Like [`Fatal`](Self::Fatal), though nothing is wrong with the request.
-    BrokerFailed,
     /// A `RetriableException`.
     Retriable,
     /// An `InvalidMetadataException`: retriable after a metadata refresh.
@@ -60,7 +45,7 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    UNKNOWN_SERVER_ERROR = -1, BrokerFailed, "the broker failed for a reason without an own error code";
+    UNKNOWN_SERVER_ERROR = -1, Fatal, "the broker failed for a reason without an own error code";
     NONE = 0, Fatal, "no error";
     OFFSET_OUT_OF_RANGE = 1, Fatal, "the partition's log does not contain this offset";
     CORRUPT_MESSAGE = 2, Retriable, "the records have a wrong checksum, size or format";
@@ -69,7 +54,7 @@ error_codes! {
     LEADER_NOT_AVAILABLE = 5, InvalidMetadata, "the partition has no leader at the moment";
     NOT_LEADER_OR_FOLLOWER = 6, InvalidMetadata, "the broker is not the partition's leader, or does not hold a replica of it";
     REQUEST_TIMED_OUT = 7, Retriable, "the broker did not finish within the request's timeout";
-    BROKER_NOT_AVAILABLE = 8, BrokerFailed, "the broker is not available";
+    BROKER_NOT_AVAILABLE = 8, Fatal, "the broker is not available";
     REPLICA_NOT_AVAILABLE = 9, InvalidMetadata, "the replica is not available on this broker";
     MESSAGE_TOO_LARGE = 10, Fatal, "a message is larger than the broker accepts";
     STALE_CONTROLLER_EPOCH = 11, Fatal, "the sender's controller epoch is older than the broker's";
@@ -219,20 +204,12 @@ impl ErrorCode {
     /// Whether the same request may succeed later (Kafka's `RetriableException`). Unknown codes are not retriable, as in Kafka, which
     /// treats them as `UNKNOWN_SERVER_ERROR`.
     pub fn is_retriable(self) -> bool {
-        self.entry().is_some_and(|(_, class, _)| !matches!(class, Class::Fatal | Class::BrokerFailed))
+        self.entry().is_some_and(|(_, class, _)| class != Class::Fatal)
     }
 
     /// Whether this is UNKNOWN_SERVER_ERROR, or a code that this version does not know. Kafka's client treats both alike.
     pub fn is_unknown(self) -> bool {
         self == Self::UNKNOWN_SERVER_ERROR || self.entry().is_none()
-    }
-
-    /// Returns whether the request or the broker is to blame for this error. An unknown code is blamed on the broker.
-    pub fn fault(self) -> Fault {
-        match self.entry() {
-            Some((_, Class::Fatal, _)) => Fault::Caller,
-            _ => Fault::Peer,
-        }
     }
 
     /// Whether the client must refresh its metadata (Kafka's `InvalidMetadataException`).
@@ -273,7 +250,7 @@ impl From<i16> for ErrorCode {
 
 #[cfg(test)]
 mod tests {
-    use super::{ErrorCode, Fault};
+    use super::ErrorCode;
 
     #[test]
     fn codes_equal_those_of_kafka() {
@@ -300,8 +277,6 @@ mod tests {
         assert_eq!(matching(ErrorCode::is_retriable), retriable);
         assert_eq!(matching(ErrorCode::is_invalid_metadata), invalid_metadata);
         assert_eq!(matching(ErrorCode::is_stale_coordinator), [15, 16]);
-        let own_fault = matching(|code| code.fault() == Fault::Peer && !code.is_retriable());
-        assert_eq!(own_fault, [-1, 8]);
         let also_controller = [&invalid_metadata[..4], &[13, 41], &invalid_metadata[5..]].concat();
         assert_eq!(matching(ErrorCode::refreshes_metadata), also_controller);
     }

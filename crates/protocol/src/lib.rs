@@ -46,7 +46,7 @@ pub mod wire;
 
 pub use api_key::ApiKey;
 pub use error::{DecodeError, EncodeError};
-pub use error_code::{ErrorCode, Fault};
+pub use error_code::ErrorCode;
 pub use frame::{
     Frame, FrameError, FrameReader, RequestHead, decode_request_head, decode_response_header, encode_request,
     encode_response,

@@ -8,7 +8,7 @@ use milena_core::cluster::TopicPartition;
 
 use super::client::Admin;
 use super::{AdminRequest, Call, GroupDescription, GroupProgress, GroupState, OffsetSpec, PerItem, names};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// How long to wait for a leader that has just died. Longer than broker.session.timeout.ms, after which another replica leads.
 const END_OFFSET_TIMEOUT: Duration = Duration::from_secs(15);
@@ -247,9 +247,7 @@ async fn log_ranges(
                 available.push(partition);
             } else if wanted.contains(&partition) {
                 let text = format!("{partition} has no leader, so its lag is unknown");
-                errors.push(
-                    Error::new(ErrorKind::Unreachable, Fault::Peer, text).at(&partition).retriable(true),
-                );
+                errors.push(Error::new(ErrorKind::Unreachable, text).at(&partition).retriable(true));
             }
         }
     }

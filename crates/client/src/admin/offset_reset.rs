@@ -7,7 +7,7 @@ use milena_protocol::ErrorCode;
 
 use super::client::Admin;
 use super::{AdminRequest, Call, OffsetSpec, PerItem};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Where a reset moves a group. An offset outside of a log becomes its start or its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,7 +119,7 @@ async fn plan(
     for (index, partition) in partitions.into_iter().enumerate() {
         let Some((start, end)) = starts[index].zip(ends[index]).filter(|(start, end)| start <= end) else {
             let text = format!("the leader of {partition} returned no valid offsets");
-            return Err(Error::new(ErrorKind::Unreachable, Fault::Peer, text).at(&partition).retriable(true));
+            return Err(Error::new(ErrorKind::Unreachable, text).at(&partition).retriable(true));
         };
         let old = committed.get(&partition).map(|committed| committed.offset);
         let new = match target {

@@ -18,7 +18,7 @@ use milena_security::sasl::scram::{DEFAULT_ITERATIONS, MECHANISM_CODES, random_s
 use super::client::Admin;
 use super::request::Call;
 use super::{AdminRequest, PerItem, names};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// A SCRAM mechanism. A user can have one credential for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -54,9 +54,7 @@ impl FromStr for ScramMechanism {
 
     fn from_str(name: &str) -> Result<Self> {
         let found = Self::ALL.into_iter().find(|known| known.to_string().eq_ignore_ascii_case(name));
-        found.ok_or_else(|| {
-            Error::new(ErrorKind::Config, Fault::Caller, "expected SCRAM-SHA-256 or SCRAM-SHA-512")
-        })
+        found.ok_or_else(|| Error::new(ErrorKind::Config, "expected SCRAM-SHA-256 or SCRAM-SHA-512"))
     }
 }
 
@@ -167,7 +165,7 @@ async fn alter(call: &Call, alterations: Vec<ScramAlteration>) -> Result<PerItem
     // PBKDF2 takes milliseconds for each user, and the caller may have no tokio runtime.
     let (sender, derived) = tokio::sync::oneshot::channel();
     let failed = |error: &dyn fmt::Display| {
-        Error::new(ErrorKind::System, Fault::Environment, format!("cannot hash the passwords: {error}"))
+        Error::new(ErrorKind::System, format!("cannot hash the passwords: {error}"))
     };
     std::thread::Builder::new()
         .spawn(move || drop(sender.send(to_request(alterations))))
@@ -192,11 +190,7 @@ fn to_request(alterations: Vec<ScramAlteration>) -> Result<AlterUserScramCredent
         match password {
             None => request.deletions.push(ScramCredentialDeletion { name, mechanism }),
             Some(password) if password.expose().is_empty() => {
-                return Err(Error::new(
-                    ErrorKind::Config,
-                    Fault::Caller,
-                    format!("the password of user `{name}` is empty"),
-                ));
+                return Err(Error::new(ErrorKind::Config, format!("the password of user `{name}` is empty")));
             }
             Some(password) => {
                 let salt = Bytes::from(random_salt());

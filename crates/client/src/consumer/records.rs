@@ -15,7 +15,7 @@ use milena_protocol::records::{
     TimestampType,
 };
 
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Records of one partition, in order. Iterating decodes them.
 ///
@@ -406,7 +406,7 @@ impl Cursor {
 
 /// The error of a record whose key or value the application cannot use.
 fn unusable_record(partition: &TopicPartition, offset: i64, text: String) -> Error {
-    Error::new(ErrorKind::Corrupt, Fault::Caller, text).at(partition).at_offset(offset)
+    Error::new(ErrorKind::Corrupt, text).at(partition).at_offset(offset)
 }
 
 #[cfg(test)]

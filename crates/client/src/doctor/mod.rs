@@ -42,7 +42,7 @@ use self::gather::{Gatherer, Network};
 use self::observation::{Address, Certificate, Setup};
 use self::probe::Limits;
 use crate::client_config::{ClientConfig, Settings};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::transport::ChannelBuilder;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -185,5 +185,5 @@ fn own_certificates(config: &rustls::ClientConfig) -> Vec<Certificate> {
 }
 
 fn system_error(cause: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::System, Fault::Environment, format!("cannot run the doctor: {cause}"))
+    Error::new(ErrorKind::System, format!("cannot run the doctor: {cause}"))
 }

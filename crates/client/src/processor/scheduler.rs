@@ -23,7 +23,7 @@ use super::rules::{Backoff, Rules};
 use super::task_pool::Slots;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, HandledPosition};
 use crate::dependency::{CallEnd, WaitCause};
-use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorCode, ErrorKind, Result};
 
 /// The pauses between the writes of a dead letter.
 const DEAD_LETTER_RETRY: Backoff = Backoff::exponential(Duration::from_millis(100)).attempts(u32::MAX);
@@ -615,7 +615,7 @@ impl Scheduler {
             WorkPhase::Committing { deadline, .. } if now >= deadline => {
                 work.phase = WorkPhase::Done;
                 let text = format!("the coordinator did not confirm the last commit of {partition} in time");
-                let error = Error::new(ErrorKind::Timeout, Fault::Environment, text).at(partition);
+                let error = Error::new(ErrorKind::Timeout, text).at(partition);
                 if work.is_revoked {
                     tracing::warn!(%error, "finished records may be redelivered");
                 } else {

@@ -20,7 +20,7 @@ use super::extensions::{Interceptors, Partitioner};
 use crate::clock::Clock;
 use crate::dependency::WaitMark;
 use crate::driver::DriverHandle;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::metadata::MetadataWatch;
 use crate::meters::Meter;
 use crate::process::fork_error;
@@ -439,7 +439,7 @@ fn with_headers<'a>(record: Record<'a>, headers: Option<&'a Headers>) -> Record<
 }
 
 fn would_block() -> Error {
-    Error::new(ErrorKind::WouldBlock, Fault::Environment, "the record cannot be queued without waiting")
+    Error::new(ErrorKind::WouldBlock, "the record cannot be queued without waiting")
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use tracing::Instrument;
 use super::transactional::{Transaction, TransactionalProducer};
 use crate::consumer::group::{GroupConsumer, GroupControl};
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Reads records, and commits their results together with their offsets. Consumers with `isolation.level=read_committed` get the
 /// results of each record once, whichever process or broker fails.
@@ -72,7 +72,7 @@ impl TransactSession {
             || group.config().consumer.isolation_level != IsolationLevel::ReadCommitted
         {
             let text = "a TransactSession needs a consumer with `enable.auto.commit=false` and `isolation.level=read_committed`";
-            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+            return Err(Error::new(ErrorKind::Config, text));
         }
         let rounds = TransactLoop::new(group, Arc::clone(&producer.handle));
         Ok(Self { consumer, producer, rounds, next_error: None })

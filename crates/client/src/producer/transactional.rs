@@ -14,7 +14,7 @@ use super::builder::ProducerBuilder;
 use super::client::Producer;
 use super::delivery::Delivery;
 use crate::consumer::group::GroupControl;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::metadata::MetadataWatch;
 
 /// Starts a [`TransactionalProducer`]. [`ProducerBuilder::transactional`] returns it.
@@ -63,11 +63,7 @@ impl TransactionalProducerBuilder {
     pub async fn build(self) -> Result<TransactionalProducer> {
         let producer = self.producer.start()?;
         let Some(handle) = producer.shared.transactions().cloned() else {
-            return Err(Error::new(
-                ErrorKind::Config,
-                Fault::Caller,
-                "`transactional.id` is missing or empty",
-            ));
+            return Err(Error::new(ErrorKind::Config, "`transactional.id` is missing or empty"));
         };
         let timer = producer.meter().time(SensorId::TxnInitTime);
         handle.init(self.keeps_prepared).await?;
@@ -91,7 +87,7 @@ impl TransactionalProducerBuilder {
 /// # }
 /// ```
 ///
-/// [`Error::class`] says how to continue after an error. To process the records of a consumer exactly once, use a
+/// [`Error`] explains how to continue after an error. To process the records of a consumer exactly once, use a
 /// [`TransactSession`](crate::producer::TransactSession). Without async, wrap the calls in [`blocking::wait`](crate::blocking::wait).
 #[derive(Debug)]
 pub struct TransactionalProducer {
@@ -150,7 +146,7 @@ impl TransactionalProducer {
             None if self.keeps_prepared => Ok(PreparedOutcome::NothingPrepared),
             None => {
                 let text = "no transaction is prepared: without `keep_prepared`, `build` aborts an earlier producer's transaction";
-                Err(Error::new(ErrorKind::Config, Fault::Caller, text))
+                Err(Error::new(ErrorKind::Config, text))
             }
         }
     }
@@ -186,7 +182,7 @@ impl TransactionalProducer {
         shared.begin_close(deadline);
         driver.ended().await;
         let text = || format!("close timed out after {timeout:?} waiting for the end of a transaction");
-        Ok(ended.ok_or_else(|| Error::new(ErrorKind::Timeout, Fault::Environment, text()))??)
+        Ok(ended.ok_or_else(|| Error::new(ErrorKind::Timeout, text()))??)
     }
 }
 
@@ -321,7 +317,7 @@ impl<'a> Transaction<'a> {
         self.producer.clock.process.check()?;
         if !self.producer.shared.config().two_phase_commit {
             let text = "`prepare` needs `transaction.two.phase.commit.enable=true`";
-            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+            return Err(Error::new(ErrorKind::Config, text));
         }
         let _timer = self.producer.meter().time(SensorId::TxnPrepareTime);
         let identity = self.handle.prepare().instrument(self.span.clone()).await?;

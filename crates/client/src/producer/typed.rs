@@ -8,7 +8,7 @@ use milena_core::record::{Header, Record};
 use super::client::Producer;
 use super::delivery::Delivery;
 use crate::dependency::Unavailable;
-use crate::error::{BoxError, Error, ErrorKind, Fault, Result};
+use crate::error::{BoxError, Error, ErrorKind, Result};
 use crate::record::Part;
 
 /// Turns keys or values into bytes. The crate `milena-schemas` has serializers for Avro, Protobuf and JSON Schema.
@@ -218,8 +218,8 @@ async fn serialize<T: ?Sized>(
         let cause =
             SerializerError { text: format!("cannot serialize a {part} for topic {topic}: {error}"), source };
         match source {
-            Some(_) => Error::new(ErrorKind::Unreachable, Fault::Environment, cause).retriable(true),
-            None => Error::new(ErrorKind::Refused, Fault::Caller, cause),
+            Some(_) => Error::new(ErrorKind::Unreachable, cause).retriable(true),
+            None => Error::new(ErrorKind::Refused, cause),
         }
     })
 }

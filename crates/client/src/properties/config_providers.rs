@@ -8,7 +8,7 @@ use milena_security::Secret;
 use regex_lite::Regex;
 
 use crate::error::BoxError;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const PREFIX: &str = "config.providers";
 
@@ -149,5 +149,5 @@ fn list(value: &str) -> impl Iterator<Item = &str> {
 }
 
 fn config_error(text: String) -> Error {
-    Error::new(ErrorKind::Config, Fault::Caller, text)
+    Error::new(ErrorKind::Config, text)
 }

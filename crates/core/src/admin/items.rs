@@ -6,7 +6,7 @@ use milena_protocol::ErrorCode;
 
 use crate::client::Target;
 use crate::cluster::{Cluster, NodeId, TopicPartition};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::network::RequestFailure;
 
 /// The index of an item in the caller's list.
@@ -157,7 +157,7 @@ pub fn check_unique<K: Ord + Display>(keys: &[K]) -> Result<()> {
     let ids = sorted_ids(keys);
     let repeated = ids.windows(2).filter(|pair| keys[pair[0].0] == keys[pair[1].0]).map(|pair| pair[1].0);
     let Some(first) = repeated.min() else { return Ok(()) };
-    Err(Error::new(ErrorKind::Refused, Fault::Caller, format!("the call names `{}` twice", keys[first])))
+    Err(Error::new(ErrorKind::Refused, format!("the call names `{}` twice", keys[first])))
 }
 
 /// Sorts results into the order of `keys`. A key without a result gets an error.

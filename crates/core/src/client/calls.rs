@@ -7,21 +7,21 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use crate::engine::DRIVER_LOST;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::signal::Signal;
 use crate::sync::{AtomicUsize, Mutex, OnceLock, Ordering, oneshot};
 
 pub(crate) fn queue_full(limit: usize) -> Error {
     let text = format!("{limit} requests are already waiting");
-    Error::new(ErrorKind::BufferFull, Fault::Environment, text).retriable(true)
+    Error::new(ErrorKind::BufferFull, text).retriable(true)
 }
 
 pub(crate) fn closed() -> Error {
-    Error::new(ErrorKind::Closed, Fault::Caller, "the client is closed")
+    Error::new(ErrorKind::Closed, "the client is closed")
 }
 
 pub(crate) fn driver_lost() -> Error {
-    Error::new(ErrorKind::Bug, Fault::Bug, DRIVER_LOST).fatal(true)
+    Error::new(ErrorKind::Bug, DRIVER_LOST).fatal(true)
 }
 
 /// What a queue shares with the slots of its calls.

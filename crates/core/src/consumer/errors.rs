@@ -7,7 +7,7 @@ use milena_protocol::{ApiKey, DecodeError, ErrorCode};
 
 use super::Handling;
 use crate::cluster::{Cluster, TopicPartition};
-use crate::error::{Advice, Error, ErrorKind, Fault};
+use crate::error::{Advice, Error, ErrorKind};
 use crate::network::RequestFailure;
 
 /// A broker returned this error for the partition.
@@ -40,7 +40,7 @@ pub(crate) fn fetch_failed(partition: &TopicPartition, cause: Error) -> Error {
 pub(crate) fn out_of_range(partition: &TopicPartition, offset: i64, range: Option<(i64, i64)>) -> Error {
     let available = range.map(|(start, end)| format!("; the log starts at {start} and ends at {end}"));
     let text = format!("offset {offset} of {partition} is not in the log{}", available.unwrap_or_default());
-    Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition).at_offset(offset)
+    Error::new(ErrorKind::OffsetOutOfRange, text).at(partition).at_offset(offset)
 }
 
 /// The new leader lacks records that were read (KIP-320), and auto.offset.reset is `none`.
@@ -49,7 +49,7 @@ pub(crate) fn log_truncated(partition: &TopicPartition, position: i64, diverging
         "{partition}: the log was truncated to offset {diverging_offset}, below the position {position}. To continue, set \
          auto.offset.reset"
     );
-    Error::new(ErrorKind::LogTruncated, Fault::Peer, text)
+    Error::new(ErrorKind::LogTruncated, text)
         .at(partition)
         .at_offset(diverging_offset)
         .with_advice(Advice::Seek)
@@ -58,7 +58,7 @@ pub(crate) fn log_truncated(partition: &TopicPartition, position: i64, diverging
 /// The topic was not created within `milena.missing.topic.timeout.ms`.
 pub(crate) fn topic_deleted(partition: &TopicPartition) -> Error {
     let text = format!("topic {} no longer exists: {partition} cannot be read", partition.topic);
-    Error::new(ErrorKind::UnknownTopic, Fault::Caller, text).at(partition)
+    Error::new(ErrorKind::UnknownTopic, text).at(partition)
 }
 
 pub(crate) fn topic_recreated(partition: &TopicPartition) -> Error {
@@ -66,14 +66,14 @@ pub(crate) fn topic_recreated(partition: &TopicPartition) -> Error {
         "topic {} was deleted and recreated: the position in {partition} is lost, and auto.offset.reset is `none`",
         partition.topic
     );
-    Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition)
+    Error::new(ErrorKind::OffsetOutOfRange, text).at(partition)
 }
 
 pub(crate) fn nothing_committed(partition: &TopicPartition, group: &str) -> Error {
     let text = format!(
         "group `{group}` has no committed offset for {partition}, and auto.offset.reset is `none`: set it to `earliest` or `latest`"
     );
-    Error::new(ErrorKind::OffsetOutOfRange, Fault::Caller, text).at(partition).with_advice(Advice::Seek)
+    Error::new(ErrorKind::OffsetOutOfRange, text).at(partition).with_advice(Advice::Seek)
 }
 
 /// The coordinator does not return the offset at which a partition starts.
@@ -95,7 +95,7 @@ pub(crate) fn committed_unavailable(
 pub(crate) fn commit_not_owned(partition: &TopicPartition) -> Error {
     let text =
         format!("{partition} does not belong to this member any more, and its offset was not committed");
-    Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
+    Error::new(ErrorKind::CommitFailed, text).at(partition)
 }
 
 /// The call is not allowed in the consumer's `Handling` mode, which determines when a record counts as handled.
@@ -112,7 +112,7 @@ pub(crate) fn wrong_handling(call: &str, handling: Handling) -> Error {
             "a session commits offsets in its transactions and rewinds after an abort, so remove this call"
         }
     };
-    Error::new(ErrorKind::Refused, Fault::Caller, format!("cannot {call}: {reason}"))
+    Error::new(ErrorKind::Refused, format!("cannot {call}: {reason}"))
 }
 
 /// A seek was discarded because its transaction was aborted. The call to `seek` returned `Ok` long ago, so without this error a program
@@ -121,13 +121,13 @@ pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
     let text = format!(
         "the seek in {partition} was aborted together with its transaction: to skip the records of a batch, drop the batch before the seek"
     );
-    Error::new(ErrorKind::Aborted, Fault::Caller, text).at(partition)
+    Error::new(ErrorKind::Aborted, text).at(partition)
 }
 
 /// The offset belongs to a deleted topic. Committing it would skip records of the new topic with the same name.
 pub(crate) fn commit_of_deleted_topic(partition: &TopicPartition) -> Error {
     let text = format!("the offset of {partition} was not committed: the topic was deleted and recreated");
-    Error::new(ErrorKind::CommitFailed, Fault::Environment, text).at(partition)
+    Error::new(ErrorKind::CommitFailed, text).at(partition)
 }
 
 pub(crate) fn commit_unconfirmed(partition: &TopicPartition) -> Error {
@@ -135,7 +135,7 @@ pub(crate) fn commit_unconfirmed(partition: &TopicPartition) -> Error {
         "the offset of {partition} may not have been committed: the coordinator's response lacks the \
          partition"
     );
-    Error::new(ErrorKind::Corrupt, Fault::Peer, text).at(partition)
+    Error::new(ErrorKind::Corrupt, text).at(partition)
 }
 
 /// The coordinator refused the whole commit, for example because the member's generation has ended.
@@ -150,7 +150,7 @@ pub(crate) fn offset_refused(partition: &TopicPartition, code: ErrorCode) -> Err
 /// The commit has not succeeded within default.api.timeout.ms.
 pub(crate) fn commit_timed_out(waited: Duration, cause: &str, cluster: &Cluster) -> Error {
     let text = format!("the commit timed out after {} ms: {cause}", waited.as_millis());
-    Error::new(ErrorKind::of_timeout(cluster), Fault::Environment, text).retriable(true)
+    Error::new(ErrorKind::of_timeout(cluster), text).retriable(true)
 }
 
 /// A subscribed topic cannot be read. The member continues with the others, and keeps requesting this topic's metadata.
@@ -163,7 +163,7 @@ pub(crate) fn topic_id_missing(topic: &Arc<str>) -> Error {
         "cannot read topic `{topic}`: this kind of group assigns partitions by topic id, but the broker's Metadata response has none. \
          Upgrade the broker or its proxy, or use a consumer group with `group.protocol=classic`"
     );
-    Error::new(ErrorKind::Unsupported, Fault::Peer, text).in_topic(topic)
+    Error::new(ErrorKind::Unsupported, text).in_topic(topic)
 }
 
 /// A request to the coordinator failed, and a retry would not help.
@@ -239,7 +239,7 @@ fn share_advice(code: ErrorCode) -> &'static str {
 }
 
 pub(crate) fn not_subscribed() -> Error {
-    Error::new(ErrorKind::Refused, Fault::Caller, "the consumer has no subscription: call `subscribe` first")
+    Error::new(ErrorKind::Refused, "the consumer has no subscription: call `subscribe` first")
 }
 
 pub(crate) fn unacknowledged(partition: &TopicPartition, offset: i64) -> Error {
@@ -247,7 +247,7 @@ pub(crate) fn unacknowledged(partition: &TopicPartition, offset: i64) -> Error {
         "the record at offset {offset} of {partition} is not acknowledged: with `share.acknowledgement.mode=explicit`, accept, \
          release, reject, renew or detach each record before the next poll"
     );
-    Error::new(ErrorKind::Refused, Fault::Caller, text).at(partition).at_offset(offset)
+    Error::new(ErrorKind::Refused, text).at(partition).at_offset(offset)
 }
 
 /// A whole fetch has failed. The next poll tries again.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use milena_protocol::records::RecordsError;
 use milena_protocol::{ApiKey, ErrorCode};
 
-use super::{Error, ErrorKind, Fault};
+use super::{Error, ErrorKind};
 use crate::admin::AdminEngine;
 use crate::authentication::AuthenticationFailure;
 use crate::client::calls;
@@ -30,7 +30,7 @@ fn describe(error: &Error) -> String {
         (error.is_abortable(), " abortable"),
         (error.maybe_written(), " maybe_written"),
     ];
-    let mut line = format!("{:?} {:?}", error.kind(), error.fault());
+    let mut line = format!("{:?}", error.kind());
     line.extend(flags.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)));
     line.extend(error.code().map(|code| format!(" code={}", code.0)));
     line.extend(error.topic().map(|topic| format!(" topic={topic}")));
@@ -122,7 +122,7 @@ fn produce_errors() -> [ProduceError; 13] {
         ProduceError::TransactionAborted,
         ProduceError::Disconnected { topic: topic(), partition, cause: "reset".into() },
         ProduceError::Unusable { topic: topic(), partition, cause: "too old".into() },
-        ProduceError::Encoding { topic: topic(), partition, cause: "level".into(), fault: Fault::Caller },
+        ProduceError::Encoding { topic: topic(), partition, cause: "level".into(), kind: ErrorKind::Config },
         ProduceError::Fatal { code: None, cause: "too old".into() },
         ProduceError::Authentication { topic: topic(), partition, failure: login_failure() },
         ProduceError::DriverLost,
@@ -227,14 +227,14 @@ fn error_of_the_application_keeps_its_text_and_type() {
 }
 
 #[test]
-fn broker_error_has_code_kind_and_fault() {
-    for (code, kind, fault, is_retriable) in [
-        (ErrorCode::NOT_ENOUGH_REPLICAS, ErrorKind::Refused, Fault::Peer, true),
-        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorKind::NotAuthorized, Fault::Caller, false),
-        (ErrorCode::UNKNOWN_SERVER_ERROR, ErrorKind::Refused, Fault::Peer, false),
+fn broker_error_has_code_kind_and_retry_rule() {
+    for (code, kind, is_retriable) in [
+        (ErrorCode::NOT_ENOUGH_REPLICAS, ErrorKind::Refused, true),
+        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorKind::NotAuthorized, false),
+        (ErrorCode::UNKNOWN_SERVER_ERROR, ErrorKind::Refused, false),
     ] {
         let error = Error::check_topic("t", code, None).expect_err("no success");
-        assert_eq!((error.code(), error.kind(), error.fault()), (Some(code), kind, fault));
+        assert_eq!((error.code(), error.kind()), (Some(code), kind));
         assert_eq!(error.is_retriable(), is_retriable, "{error}");
     }
     let error = Error::check_topic("t", ErrorCode::POLICY_VIOLATION, Some("too many")).expect_err("refused");

@@ -9,7 +9,7 @@ use milena_protocol::ErrorCode;
 
 use super::{MetadataHandle, MetadataView};
 use crate::authentication::AuthenticationFailure;
-use crate::error::{Error, ErrorKind, Fault};
+use crate::error::{Error, ErrorKind};
 use crate::sync::EventListener;
 use crate::time::Instant;
 
@@ -71,13 +71,13 @@ pub enum MetadataError {
 impl Error {
     /// The error of missing metadata. `view` is the client's metadata at that time.
     pub fn of_metadata(error: &MetadataError, view: &MetadataView) -> Self {
-        let of_kind = |kind, fault| Self::new(kind, fault, error.clone());
+        let of_kind = |kind| Self::new(kind, error.clone());
         let of_code = |code| Self::of_code(code, error.clone());
         match error {
             MetadataError::TimedOut { topic, .. } => {
                 let timeout = match view.topic_errors.get(topic) {
                     Some(code) => of_code(*code),
-                    None => of_kind(ErrorKind::of_timeout(&view.cluster), Fault::Environment),
+                    None => of_kind(ErrorKind::of_timeout(&view.cluster)),
                 };
                 timeout.in_topic(topic).retriable(true)
             }
@@ -89,13 +89,13 @@ impl Error {
             }
             MetadataError::Topic { topic, code } => of_code(*code).in_topic(topic),
             MetadataError::PartitionOutOfRange { topic, partition, .. } => {
-                of_kind(ErrorKind::UnknownPartition, Fault::Caller).in_partition(topic, *partition)
+                of_kind(ErrorKind::UnknownPartition).in_partition(topic, *partition)
             }
             MetadataError::Authentication(failure) => failure.clone().into(),
-            MetadataError::Closed => of_kind(ErrorKind::Closed, Fault::Caller),
+            MetadataError::Closed => of_kind(ErrorKind::Closed),
             // If the client has ended without `close`, it has a bug. Otherwise it cannot work with these brokers.
-            MetadataError::Fatal(_) if view.closed => of_kind(ErrorKind::Bug, Fault::Bug).fatal(true),
-            MetadataError::Fatal(_) => of_kind(ErrorKind::Unsupported, Fault::Peer).fatal(true),
+            MetadataError::Fatal(_) if view.closed => of_kind(ErrorKind::Bug).fatal(true),
+            MetadataError::Fatal(_) => of_kind(ErrorKind::Unsupported).fatal(true),
         }
     }
 }

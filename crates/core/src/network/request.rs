@@ -11,7 +11,7 @@ use milena_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, Message, Requ
 use super::NodeLane;
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::Cluster;
-use crate::error::{Error, ErrorKind, Fault};
+use crate::error::{Error, ErrorKind};
 use crate::time::Instant;
 
 /// A request of any API. The client encodes it when it knows the version that the broker supports.
@@ -238,19 +238,19 @@ pub enum RequestFailure {
 
 impl From<RequestFailure> for Error {
     fn from(failure: RequestFailure) -> Self {
-        let (kind, fault, is_retriable) = match failure {
-            RequestFailure::Disconnected { .. } => (ErrorKind::Unreachable, Fault::Peer, true),
-            RequestFailure::TimedOut { .. } => (ErrorKind::Timeout, Fault::Peer, true),
-            RequestFailure::DeadlinePassed { .. } => (ErrorKind::Timeout, Fault::Environment, true),
+        let (kind, is_retriable) = match failure {
+            RequestFailure::Disconnected { .. } => (ErrorKind::Unreachable, true),
+            RequestFailure::TimedOut { .. } => (ErrorKind::Timeout, true),
+            RequestFailure::DeadlinePassed { .. } => (ErrorKind::Timeout, true),
             RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_) => {
-                (ErrorKind::Unsupported, Fault::Peer, false)
+                (ErrorKind::Unsupported, false)
             }
-            RequestFailure::Closed => (ErrorKind::Closed, Fault::Caller, false),
+            RequestFailure::Closed => (ErrorKind::Closed, false),
             RequestFailure::NoCoordinator { code, .. } => return Self::of_code(code, failure),
             RequestFailure::Malformed(error) => return error.into(),
             RequestFailure::Authentication(failure) => return failure.into(),
         };
-        Self::new(kind, fault, failure).retriable(is_retriable)
+        Self::new(kind, failure).retriable(is_retriable)
     }
 }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
-pub use milena_protocol::Fault;
 use milena_protocol::records::RecordsError;
 
 use crate::authentication::AuthenticationFailure;
@@ -78,31 +77,29 @@ pub enum AppendError {
 
 impl From<AppendError> for Error {
     fn from(error: AppendError) -> Self {
-        let (kind, fault) = match &error {
-            AppendError::RecordTooLarge { .. } => (ErrorKind::RecordTooLarge, Fault::Caller),
-            AppendError::NegativeTimestamp(_) => (ErrorKind::Refused, Fault::Caller),
-            AppendError::BufferFull { .. } => (ErrorKind::BufferFull, Fault::Environment),
-            AppendError::UnavailableMemoryFull { .. } => (ErrorKind::BufferFull, Fault::Peer),
-            AppendError::Closed => (ErrorKind::Closed, Fault::Caller),
+        let kind = match &error {
+            AppendError::RecordTooLarge { .. } => ErrorKind::RecordTooLarge,
+            AppendError::NegativeTimestamp(_) => ErrorKind::Refused,
+            AppendError::BufferFull { .. } => ErrorKind::BufferFull,
+            AppendError::UnavailableMemoryFull { .. } => ErrorKind::BufferFull,
+            AppendError::Closed => ErrorKind::Closed,
             AppendError::UnknownPartition { topic, partition, .. } => {
-                let unknown = Self::new(ErrorKind::UnknownPartition, Fault::Caller, error.clone());
+                let unknown = Self::new(ErrorKind::UnknownPartition, error.clone());
                 return unknown.in_partition(topic, *partition);
             }
             AppendError::Fatal(cause) => {
-                return Self::new(cause.kind(), cause.fault(), error.clone())
-                    .with_code(cause.code())
-                    .fatal(true);
+                return Self::new(cause.kind(), error.clone()).with_code(cause.code()).fatal(true);
             }
         };
-        Self::new(kind, fault, error).retriable(kind == ErrorKind::BufferFull)
+        Self::new(kind, error).retriable(kind == ErrorKind::BufferFull)
     }
 }
 
-/// The origin of an error in a batch that this client has built. Only an invalid compression level is an error of the caller.
-pub(crate) fn encoding_fault(error: &RecordsError) -> Fault {
+/// Classifies an error in a batch that this client has built. Only an invalid compression level can be caused by the application.
+pub(crate) fn encoding_error_kind(error: &RecordsError) -> ErrorKind {
     match error {
-        RecordsError::Level { .. } => Fault::Caller,
-        _ => Fault::Bug,
+        RecordsError::Level { .. } => ErrorKind::Config,
+        _ => ErrorKind::Bug,
     }
 }
 
@@ -215,8 +212,8 @@ pub enum ProduceError {
         partition: i32,
         /// The error.
         cause: Arc<str>,
-        /// An error of the caller if the codec does not have the level. Otherwise a bug.
-        fault: Fault,
+        /// `Config` if the codec does not support the compression level, and otherwise `Bug`.
+        kind: ErrorKind,
     },
     /// The whole producer has failed: it is not authorized or fenced, or the broker does not support idempotence.
     #[error("{cause}")]
@@ -265,7 +262,8 @@ impl ProduceError {
         }
     }
 
-    fn kind(&self) -> ErrorKind {
+    /// Returns the kind that the application sees.
+    pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Refused { code, .. }
             | Self::InvalidRecord { code, .. }
@@ -274,8 +272,8 @@ impl ProduceError {
             Self::TimedOut { .. } => ErrorKind::Timeout,
             Self::PartitionDeleted { .. } => ErrorKind::UnknownPartition,
             Self::Disconnected { .. } => ErrorKind::Unreachable,
-            Self::Encoding { fault: Fault::Caller, .. } => ErrorKind::Config,
-            Self::Encoding { .. } | Self::DriverLost => ErrorKind::Bug,
+            Self::Encoding { kind, .. } => *kind,
+            Self::DriverLost => ErrorKind::Bug,
             Self::Authentication { .. } => ErrorKind::NotAuthenticated,
             Self::Closed => ErrorKind::Closed,
             Self::TransactionAborted | Self::TransactionTimedOut { .. } => ErrorKind::Aborted,
@@ -304,31 +302,13 @@ impl ProduceError {
             | Self::Closed => false,
         }
     }
-
-    /// The origin of the error.
-    pub fn fault(&self) -> Fault {
-        match self {
-            Self::Refused { code, .. } | Self::InvalidRecord { code, .. } | Self::BatchMate { code, .. } => {
-                code.fault()
-            }
-            Self::Encoding { fault, .. } => *fault,
-            Self::Fatal { .. } | Self::Authentication { .. } | Self::TransactionAborted | Self::Closed => {
-                Fault::Caller
-            }
-            Self::DriverLost => Fault::Bug,
-            Self::Disconnected { .. } | Self::Unusable { .. } => Fault::Peer,
-            Self::TransactionTimedOut { .. } | Self::TimedOut { .. } | Self::PartitionDeleted { .. } => {
-                Fault::Environment
-            }
-        }
-    }
 }
 
 #[doc(hidden)]
 impl Error {
     /// The error of a record that was not delivered.
     pub fn of_delivery(cause: &ProduceError, maybe_written: bool) -> Self {
-        let error = Self::new(cause.kind(), cause.fault(), cause.clone())
+        let error = Self::new(cause.kind(), cause.clone())
             .with_code(cause.code())
             .with_maybe_written(maybe_written)
             .retriable(cause.is_retriable())

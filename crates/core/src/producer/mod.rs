@@ -34,7 +34,7 @@ pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, QueueId,
 pub use completion::{BatchCompletion, BatchObserver, CompletedBatch, Delivery};
 pub use compression_job::CompressionJob;
 pub use engine::{ProducerEngine, ProducerShared};
-pub use error::{AppendError, Fault, ProduceError};
+pub use error::{AppendError, ProduceError};
 pub use partitioner::{BuiltInPartitioner, PartitionLoad, murmur2, partition_for_key};
 pub use producer_batch::ProducerIdentity;
 pub use producer_state::ProducerState;

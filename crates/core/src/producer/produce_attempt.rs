@@ -11,7 +11,7 @@ use super::ProduceError;
 use super::batch_state::{Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError};
 use super::buffer_pool::BufferPool;
 use super::completion::Outcome;
-use super::error::encoding_fault;
+use super::error::encoding_error_kind;
 use super::idempotence_manager::NOT_AUTHORIZED;
 use super::partition_state::{InFlightBatch, PartitionState};
 use super::policy::{CONCURRENT_BACKOFF, CONCURRENT_RETRIES, Guarantee, Policy};
@@ -162,7 +162,8 @@ impl PartitionState {
                 let (topic, partition) = (Arc::clone(&self.queue.topic), self.queue.partition);
                 let cause =
                     format!("the batch is too large for the broker and cannot be split: {error}").into();
-                let error = ProduceError::Encoding { topic, partition, cause, fault: encoding_fault(&error) };
+                let error =
+                    ProduceError::Encoding { topic, partition, cause, kind: encoding_error_kind(&error) };
                 self.sequence.fail(&batch, Outcome::Failed(error));
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milena::{ErrorCode, ErrorKind, Fault};
+use milena::{ErrorCode, ErrorKind};
 use milena_protocol::messages::{TransactionLogKey, TransactionLogValue};
 use milena_protocol::{ApiKey, Decoder, Message};
 
@@ -84,7 +84,7 @@ fn has_cause(
         (ErrorKind::Unsupported, _) => history.lacks_version_for(&error.to_string()),
         (ErrorKind::Config | ErrorKind::NotAuthorized, _) => false,
         // The simulated programs never make a call in the wrong state, so such an error would be a bug in the client.
-        (ErrorKind::Refused, None) => error.fault() != Fault::Caller,
+        (ErrorKind::Refused, None) => false,
         _ => !error.is_fatal(),
     }
 }

@@ -30,7 +30,7 @@ use crate::client_config::Settings;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::consumer::standalone::check_start;
 use crate::driver::DriverHandle;
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::metadata::MetadataWatch;
 
 /// Reads topics, and shares their partitions with the other consumers of its group.
@@ -411,7 +411,7 @@ impl GroupConsumer {
         left.unwrap_or_else(|| {
             let text =
                 format!("close timed out after {} ms waiting for {wait_reason}", release_timeout.as_millis());
-            Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
+            Err(Error::new(ErrorKind::Timeout, text))
         })
     }
 }
@@ -429,7 +429,7 @@ impl Drop for GroupConsumer {
 }
 
 fn refused(text: &'static str) -> Error {
-    Error::new(ErrorKind::Refused, Fault::Caller, text)
+    Error::new(ErrorKind::Refused, text)
 }
 
 /// A regular expression for [`subscribe_pattern`](GroupConsumer::subscribe_pattern). It must match the whole name of a
@@ -451,11 +451,7 @@ impl Pattern {
         // The expression must be valid alone, too: `a)(b` would be valid in the parentheses.
         let whole =
             Regex::new(regex).and_then(|_| Regex::new(&format!("^(?:{regex})$"))).map_err(|error| {
-                Error::new(
-                    ErrorKind::Refused,
-                    Fault::Caller,
-                    format!("invalid topic pattern `{regex}`: {error}"),
-                )
+                Error::new(ErrorKind::Refused, format!("invalid topic pattern `{regex}`: {error}"))
             })?;
         Ok(Self(TopicSelection::Matching(Arc::new(move |topic| whole.is_match(topic)))))
     }

@@ -10,7 +10,7 @@ use milena_core::consumer::group::ReaderPermission;
 
 use super::{GroupConsumer, GroupControl, PollGuard};
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// Returns a reader for each partition that is assigned to a [`GroupConsumer`]. Run each reader in its own task, so that a slow
 /// partition does not delay the others.
@@ -59,7 +59,7 @@ impl Partitions {
     pub async fn next(&mut self) -> Result<Option<PartitionReader>> {
         if self.consumer.callbacks.has_listener() {
             let text = "`into_partitions` never calls a rebalance listener: remove the listener, and do its work where a reader begins and ends";
-            return Err(Error::new(ErrorKind::Config, Fault::Caller, text));
+            return Err(Error::new(ErrorKind::Config, text));
         }
         self.consumer.check_source()?;
         let control = &self.consumer.control;

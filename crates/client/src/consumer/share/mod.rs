@@ -19,7 +19,7 @@ use crate::client_config::Settings;
 use crate::clock::Clock;
 use crate::consumer::standalone::ConsumerBuilder;
 use crate::driver::{self, DriverHandle};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::metadata::MetadataWatch;
 use crate::meters::Meter;
 
@@ -100,11 +100,7 @@ impl ShareConsumer {
         self.control.clock.process.check()?;
         let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.iter().any(|name| name.trim().is_empty()) {
-            return Err(Error::new(
-                ErrorKind::Refused,
-                Fault::Caller,
-                "cannot subscribe: the name of a topic is empty",
-            ));
+            return Err(Error::new(ErrorKind::Refused, "cannot subscribe: the name of a topic is empty"));
         }
         self.control.handle.subscribe(names);
         Ok(())

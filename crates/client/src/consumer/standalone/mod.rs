@@ -24,7 +24,7 @@ use crate::client_config::{ClientConfig, Settings};
 use crate::clock::Clock;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::driver::{self, DriverHandle};
-use crate::error::{Error, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::metadata::MetadataWatch;
 
 /// Reads partitions that the program assigns, without a consumer group. It commits no offsets.
@@ -135,7 +135,7 @@ impl Consumer {
             return Ok(None);
         }
         let text = "the consumer has no partition to read: assign some, or seek in those that have failed";
-        Err(Error::new(ErrorKind::Refused, Fault::Caller, text))
+        Err(Error::new(ErrorKind::Refused, text))
     }
 
     /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its
@@ -240,7 +240,7 @@ impl Consumer {
                  cannot be reached, or it has removed them",
                 timeout.as_millis()
             );
-            Err(Error::new(ErrorKind::Timeout, Fault::Environment, text))
+            Err(Error::new(ErrorKind::Timeout, text))
         })
     }
 

@@ -15,7 +15,7 @@ use super::rules::{Backoff, Order, Rules, WaitingLimit};
 use super::scheduler::{Action, Scheduler, Task, TaskId, TaskOutcome};
 use crate::consumer::records::ConsumerRecords;
 use crate::dependency::{CallEnd, WaitCause};
-use crate::error::{Error, ErrorCode, ErrorKind, Fault, Result};
+use crate::error::{Error, ErrorCode, ErrorKind, Result};
 
 const PAUSE: Duration = Duration::from_secs(1);
 const DRAIN: Duration = Duration::from_secs(10);
@@ -360,7 +360,7 @@ fn processor_06_undecodable_batch_ends_the_run_at_its_offset() {
 #[test]
 fn processor_06_fetch_that_is_retried_does_not_end_the_run() {
     let mut play = Play::new(rules(), "");
-    let error = Error::new(ErrorKind::Corrupt, Fault::Environment, "the log is damaged").retriable(true);
+    let error = Error::new(ErrorKind::Corrupt, "the log is damaged").retriable(true);
     play.scheduler.fail_reader(play.reader, error, play.now);
     play.turn();
     play.poll(0, "a");
@@ -425,7 +425,7 @@ fn processor_13_output_that_is_down_uses_no_attempt() {
         (ErrorKind::RecordTooLarge, false),
         (ErrorKind::UnknownTopic, false),
     ] {
-        let error = Error::new(kind, Fault::Environment, "not delivered");
+        let error = Error::new(kind, "not delivered");
         assert!(HandlerError::permanent(error.clone()).is_permanent(), "{kind:?}");
         assert_eq!(HandlerError::from(error).is_unavailable(), expected, "{kind:?}");
     }

@@ -2,7 +2,7 @@
 
 use milena::consumer::IsolationLevel;
 use milena::producer::{PreparedOutcome, TransactBatch, TransactSession, TransactionOutcome};
-use milena::{ErrorClass, GroupConsumerBuilder, TransactionalProducer};
+use milena::{GroupConsumerBuilder, TransactionalProducer};
 use tokio::time::timeout;
 
 use super::*;
@@ -73,7 +73,7 @@ async fn transactions_02_new_producer_fences_the_old_one() -> TestResult {
     open.send_with_delivery(result("old")).await?.await?;
     producer(&broker, "a").await?;
     let error = open.commit().await.unwrap_err();
-    assert_eq!((error.kind(), error.class()), (ErrorKind::Fenced, ErrorClass::ApplicationRecoverable));
+    assert_eq!((error.kind(), error.is_fatal()), (ErrorKind::Fenced, true));
     assert_eq!(results(&broker).await?, [""; 0]);
     Ok(())
 }

@@ -44,7 +44,7 @@ impl UnconfirmedOffsets {
         let text = format!(
             "acknowledgements of {partition} failed, so records from offset {first} to {last} may be processed twice: {error}{remedy}"
         );
-        Error::new(ErrorKind::CommitFailed, error.fault(), text)
+        Error::new(ErrorKind::CommitFailed, text)
             .with_code(error.code())
             .at(partition)
             .at_offset(first)

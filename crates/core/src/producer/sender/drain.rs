@@ -16,7 +16,7 @@ use crate::network::{ClientRequest, NetworkClient, NodeId};
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
 use crate::producer::compression_job::BatchCompression;
-use crate::producer::error::encoding_fault;
+use crate::producer::error::encoding_error_kind;
 use crate::producer::partition_state::{BlockReason, PartitionState};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_metrics::{record_request, traffic_of};
@@ -240,8 +240,8 @@ impl Sender {
             Err(error) => {
                 partition.sequence.mark_unresolved(&batch);
                 let (topic, partition) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
-                let (cause, fault) = (error.to_string().into(), encoding_fault(&error));
-                let error = ProduceError::Encoding { topic, partition, cause, fault };
+                let (cause, kind) = (error.to_string().into(), encoding_error_kind(&error));
+                let error = ProduceError::Encoding { topic, partition, cause, kind };
                 batch.complete(Outcome::Failed(error));
                 Ok(None)
             }
@@ -526,8 +526,8 @@ impl Sender {
             }
             Err(error) => {
                 let (topic, id) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
-                let (cause, fault) = (error.to_string().into(), encoding_fault(&error));
-                let error = ProduceError::Encoding { topic, partition: id, cause, fault };
+                let (cause, kind) = (error.to_string().into(), encoding_error_kind(&error));
+                let error = ProduceError::Encoding { topic, partition: id, cause, kind };
                 completer.complete(Outcome::Failed(error));
             }
         }

@@ -7,7 +7,7 @@ use milena_protocol::ErrorCode;
 
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::TopicPartition;
-use crate::error::{Error, ErrorKind, Fault};
+use crate::error::{Error, ErrorKind};
 use crate::producer::ProduceError;
 use crate::producer::producer_state::TransactionSettings;
 
@@ -53,21 +53,11 @@ impl From<TransactionError> for Error {
                 Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT) => ErrorKind::Config,
                 code => code.map_or(ErrorKind::Closed, ErrorKind::of),
             };
-            let fault = if failure.is_temporary {
-                Fault::Environment
-            } else {
-                failure.code.map_or(Fault::Caller, ErrorCode::fault)
-            };
-            failure
-                .partition
-                .iter()
-                .fold(Self::new(kind, fault, error.clone()).with_code(failure.code), Self::at)
+            failure.partition.iter().fold(Self::new(kind, error.clone()).with_code(failure.code), Self::at)
         };
         match &error {
-            TransactionError::WrongState { .. } => Self::new(ErrorKind::Refused, Fault::Caller, error),
-            TransactionError::TimedOut { .. } => {
-                Self::new(ErrorKind::Timeout, Fault::Environment, error).retriable(true)
-            }
+            TransactionError::WrongState { .. } => Self::new(ErrorKind::Refused, error),
+            TransactionError::TimedOut { .. } => Self::new(ErrorKind::Timeout, error).retriable(true),
             TransactionError::Authentication(failure) => failure.clone().into(),
             TransactionError::NotAuthorized(failure) => of_failure(failure),
             TransactionError::Abortable(failure) => {
@@ -167,11 +157,9 @@ fn is_temporary(code: ErrorCode) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::ErrorClass;
 
     #[test]
-    fn transactions_13_each_error_has_a_class() {
-        use ErrorClass::{ApplicationRecoverable, Configuration};
+    fn transactions_13_each_error_says_how_to_continue() {
         use TransactionError::{Abortable, Fatal, NotAuthorized, TimedOut};
         let of = |code| TransactionFailure {
             text: "".into(),
@@ -179,25 +167,20 @@ mod tests {
             partition: None,
             is_temporary: false,
         };
-        for (error, class, kind) in [
-            (
-                TimedOut { call: "", timeout: Duration::ZERO, cause: "".into() },
-                ErrorClass::Retriable,
-                ErrorKind::Timeout,
-            ),
-            (Abortable(of(ErrorCode::INVALID_PRODUCER_EPOCH)), ErrorClass::Abortable, ErrorKind::Aborted),
-            (Fatal(of(ErrorCode::PRODUCER_FENCED)), ApplicationRecoverable, ErrorKind::Fenced),
-            (Fatal(of(ErrorCode::INVALID_PRODUCER_ID_MAPPING)), ApplicationRecoverable, ErrorKind::Refused),
-            (Fatal(of(ErrorCode::INVALID_TRANSACTION_TIMEOUT)), Configuration, ErrorKind::Config),
-            (Fatal(of(ErrorCode::UNSUPPORTED_VERSION)), Configuration, ErrorKind::Unsupported),
-            (
-                NotAuthorized(of(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
-                Configuration,
-                ErrorKind::NotAuthorized,
-            ),
+        let (retriable, abortable) = ([true, false, false], [false, true, false]);
+        let (fatal, permanent) = ([false, false, true], [false; 3]);
+        for (error, expected, kind) in [
+            (TimedOut { call: "", timeout: Duration::ZERO, cause: "".into() }, retriable, ErrorKind::Timeout),
+            (Abortable(of(ErrorCode::INVALID_PRODUCER_EPOCH)), abortable, ErrorKind::Aborted),
+            (Fatal(of(ErrorCode::PRODUCER_FENCED)), fatal, ErrorKind::Fenced),
+            (Fatal(of(ErrorCode::INVALID_PRODUCER_ID_MAPPING)), fatal, ErrorKind::Refused),
+            (Fatal(of(ErrorCode::INVALID_TRANSACTION_TIMEOUT)), fatal, ErrorKind::Config),
+            (Fatal(of(ErrorCode::UNSUPPORTED_VERSION)), fatal, ErrorKind::Unsupported),
+            (NotAuthorized(of(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)), permanent, ErrorKind::NotAuthorized),
         ] {
             let error = Error::from(error);
-            assert_eq!((error.class(), error.kind()), (class, kind), "{:?}", error.code());
+            let found = [error.is_retriable(), error.is_abortable(), error.is_fatal()];
+            assert_eq!((found, error.kind()), (expected, kind), "{:?}", error.code());
         }
     }
 
@@ -208,7 +191,7 @@ mod tests {
             (ErrorKind::UnknownTopic, true, false),
             (ErrorKind::RecordTooLarge, false, false),
         ] {
-            let error = Error::new(kind, Fault::Environment, "refused").retriable(is_retriable);
+            let error = Error::new(kind, "refused").retriable(is_retriable);
             assert_eq!(TransactionFailure::of_unqueued(&error).is_temporary, is_temporary, "{kind:?}");
         }
     }

@@ -14,7 +14,8 @@ use std::task::{Context, Wake, Waker};
 
 use milena_core::config::{Acks, ProducerConfig};
 use milena_core::engine::Engine;
-use milena_core::producer::{Append, AppendError, Delivery, Fault as Blame, ProduceError};
+use milena_core::error::ErrorKind;
+use milena_core::producer::{Append, AppendError, Delivery, ProduceError};
 use milena_core::record::Record;
 use milena_protocol::messages::PartitionProduceResponse;
 use milena_protocol::messages::produce_response::BatchIndexAndErrorMessage;
@@ -124,7 +125,7 @@ fn invalid_compression_level_fails_the_records() {
     let mut test = Test::new(config, 1, &[1]);
     let delivery = test.send(0, "a");
     let error = test.outcome(delivery).expect_err("no such level");
-    assert!(matches!(error, ProduceError::Encoding { .. }) && error.fault() == Blame::Caller, "{error:?}");
+    assert!(matches!(error, ProduceError::Encoding { .. }) && error.kind() == ErrorKind::Config, "{error:?}");
     assert!(error.to_string().contains("level 1000"), "{error}");
     test.settle();
 }
@@ -222,7 +223,10 @@ fn unauthorized_topic_does_not_affect_other_topics() {
     let mut outcomes = test.outcomes(sent);
     outcomes.pop().expect("two").expect("the record of the other partition is written");
     let error = outcomes.pop().expect("two").expect_err("not authorized");
-    assert_eq!((error.code(), error.fault()), (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), Blame::Caller));
+    assert_eq!(
+        (error.code(), error.kind()),
+        (Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), ErrorKind::NotAuthorized)
+    );
     assert!(error.to_string().starts_with("t-0: "), "{error}");
 }
 
@@ -307,7 +311,7 @@ fn dropped_engine_ends_all_waiting_calls() {
 
     for mut delivery in [in_flight, queued] {
         let error = delivery.result().expect("an outcome").expect_err("not acknowledged");
-        assert_eq!((&error, error.fault()), (&ProduceError::DriverLost, Blame::Bug));
+        assert_eq!((&error, error.kind()), (&ProduceError::DriverLost, ErrorKind::Bug));
     }
     assert!(Pin::new(&mut memory).poll(&mut context).is_ready());
     assert!(Pin::new(&mut flush).poll(&mut context).is_ready());
