@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(consumer("acks", "all"), "`acks` is a setting of producers");
         assert_eq!(
             consumer("group.id", "g"),
-            "`group.id` is a setting of consumers in a group. Set it after `.group(id)`, or use \
+            "`group.id` is a setting of consumers in a group and share consumers. Set it after `.group(id)`, or use \
              `GroupConsumer::from_properties`."
         );
         let producer = Producer::builder("a:1").set("auto.offset.reset", "earliest").build();

@@ -7,7 +7,8 @@ use std::fs;
 use std::path::Path;
 
 use milena_core::admin::AdminConfig;
-use milena_core::config::{ConfigError, ProducerConfig, is_security_setting};
+use milena_core::catalog::is_security_setting;
+use milena_core::config::{ConfigError, ProducerConfig};
 use milena_core::consumer::ConsumerConfig;
 use milena_core::consumer::group::GroupConfig;
 use milena_core::consumer::share::ShareConfig;

@@ -13,6 +13,7 @@
 pub mod admin;
 pub mod authentication;
 pub mod backoff;
+pub mod catalog;
 pub mod client;
 pub mod cluster;
 pub mod config;

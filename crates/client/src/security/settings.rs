@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use milena_core::config::is_security_setting;
+use milena_core::catalog::is_security_setting;
 use milena_security::sasl::Mechanism;
 use milena_security::{SecurityError, SecurityProtocol};
 

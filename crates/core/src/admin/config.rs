@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use milena_settings::form::{INT_MAX, int, millis};
-use milena_settings::{Settings as _, settings};
+use milena_settings::settings;
 
-use crate::config::{ClientConfig, ConfigError, check_setting};
+use crate::config::ClientConfig;
 
 settings! {
     /// Settings of the admin client.
@@ -20,14 +20,4 @@ settings! {
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// The maximum number of retries of a request. By default only the timeout limits them.
     "retries" retries: u32 = INT_MAX as u32, int(0..=INT_MAX);
-}
-
-impl AdminConfig {
-    /// Sets a setting by its Kafka name.
-    ///
-    /// # Errors
-    /// [`ConfigError`] has the name, the value and the valid values.
-    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        check_setting(key, value, self.set_value(key, value))
-    }
 }

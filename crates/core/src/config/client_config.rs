@@ -6,9 +6,8 @@ use milena_protocol::HostPort;
 use milena_settings::form::{
     BOOLEAN, Choice, Custom, INT_MAX, Number, Optional, TEXT, int, list_items, millis, one_of,
 };
-use milena_settings::{ConfigType, SecurityProtocol, Settings as _, ValueForm as _, settings};
+use milena_settings::{ConfigType, SecurityProtocol, ValueForm as _, settings};
 
-use super::catalog::check_setting;
 use super::error::ConfigError;
 
 /// Selects which client to imitate in cases where Kafka clients behave differently and no standard setting controls the behaviour.
@@ -128,14 +127,6 @@ impl ClientConfig {
     /// Whether a request for any broker also goes to a second one if the first is slow.
     pub(crate) fn hedges_requests(&self) -> bool {
         self.compatibility != Compatibility::Java
-    }
-
-    /// Sets a setting by its Kafka name.
-    ///
-    /// # Errors
-    /// [`ConfigError`] has the name, the value and the valid values.
-    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        check_setting(key, value, self.set_value(key, value))
     }
 
     /// Checks settings that depend on each other.

@@ -40,12 +40,12 @@ pub enum ConfigError {
         advice: &'static str,
     },
     /// The setting belongs to another kind of client.
-    #[error("`{key}` is a setting of {clients}")]
+    #[error("`{key}` is a setting of {}", describe_clients(.clients))]
     OfOtherClients {
         /// The key as given.
         key: String,
         /// Which clients have it.
-        clients: String,
+        clients: Vec<ClientScope>,
     },
     /// The setting belongs to a share group, not to its consumers.
     #[error(
@@ -68,6 +68,35 @@ pub enum ConfigError {
     /// Some settings cannot be combined.
     #[error("{0}")]
     Conflict(String),
+}
+
+/// The clients that share one table of settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientScope {
+    /// Every client.
+    All,
+    /// Producers.
+    Producer,
+    /// Every kind of consumer.
+    Consumer,
+    /// Members of a consumer group.
+    Group,
+    /// Members of a share group.
+    Share,
+    /// Admin clients.
+    Admin,
+}
+
+fn describe_clients(clients: &[ClientScope]) -> String {
+    let names = clients.iter().map(|scope| match scope {
+        ClientScope::All => "all clients",
+        ClientScope::Producer => "producers",
+        ClientScope::Consumer => "consumers",
+        ClientScope::Group => "consumers in a group",
+        ClientScope::Share => "share consumers",
+        ClientScope::Admin => "admin clients",
+    });
+    Vec::from_iter(names).join(" and ")
 }
 
 fn separator_before(sentence: &str) -> &'static str {

@@ -8,9 +8,8 @@ use milena_protocol::records::Compression;
 use milena_settings::form::{
     BOOLEAN, Choice, Custom, INT_MAX, Number, OPTIONAL_TEXT, Optional, TEXT, int, long, millis, one_of,
 };
-use milena_settings::{ConfigType, Settings as _, ValueForm as _, settings};
+use milena_settings::{ConfigType, ValueForm as _, settings};
 
-use super::catalog::check_setting;
 use super::client_config::{ClientConfig, Compatibility};
 use super::error::ConfigError;
 
@@ -201,14 +200,6 @@ fn levels(codec: Compression) -> Number {
 }
 
 impl ProducerConfig {
-    /// Sets a setting by its Kafka name.
-    ///
-    /// # Errors
-    /// [`ConfigError`] has the name, the value and the valid values.
-    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        check_setting(key, value, self.set_value(key, value))
-    }
-
     /// The part of buffer.memory from milena.suspect.memory.percent, in bytes.
     #[must_use]
     pub fn unavailable_memory_limit(&self) -> usize {

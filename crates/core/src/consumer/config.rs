@@ -5,10 +5,10 @@ use std::time::Duration;
 use milena_settings::form::{
     BOOLEAN, Choice, Custom, INT_MAX, Optional, TEXT, int, iso_duration, millis, one_of,
 };
-use milena_settings::{ConfigType, Settings as _, settings};
+use milena_settings::{ConfigType, settings};
 
 use super::start_at::OffsetLookup;
-use crate::config::{ClientConfig, ConfigError, check_setting};
+use crate::config::ClientConfig;
 use crate::network::PARTITION_FETCH_BYTES;
 
 /// Which transactional records a consumer returns (isolation.level).
@@ -103,14 +103,6 @@ const OFFSET_RESET: Custom<OffsetReset> = Custom {
 };
 
 impl ConsumerConfig {
-    /// Sets a setting by its Kafka name.
-    ///
-    /// # Errors
-    /// [`ConfigError`] has the name, the value and the valid values.
-    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        check_setting(key, value, self.set_value(key, value))
-    }
-
     /// The maximum size of a response. It must be large enough for the requested records.
     pub fn max_response_size(&self) -> usize {
         let fetched = usize::try_from(self.fetch_max_bytes).unwrap_or(0);

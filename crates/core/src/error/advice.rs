@@ -1,6 +1,6 @@
 //! [`Advice`]: the part of an error that only a Rust programmer can follow.
 
-use crate::config::{CatalogEntry, ConfigError};
+use crate::config::{ClientScope, ConfigError};
 
 /// A way out of an error that depends on how the client is used.
 ///
@@ -52,9 +52,9 @@ impl Advice {
 
     pub(super) fn of_config_error(error: &ConfigError) -> Option<Self> {
         match error {
-            ConfigError::OfOtherClients { key, .. } => match CatalogEntry::find(key)?.clients {
-                "group" => Some(Self::JoinGroup),
-                "share" => Some(Self::JoinShareGroup),
+            ConfigError::OfOtherClients { clients, .. } => match clients.first()? {
+                ClientScope::Group => Some(Self::JoinGroup),
+                ClientScope::Share => Some(Self::JoinShareGroup),
                 _ => None,
             },
             ConfigError::StoredByBrokers { .. } => {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use milena_settings::form::{BOOLEAN, Choice, Custom, OPTIONAL_TEXT, TEXT, millis, one_of};
-use milena_settings::{ConfigType, Settings as _, settings};
+use milena_settings::{ConfigType, settings};
 
 use super::Assignor;
 use crate::client::{CoordinatorKey, CoordinatorType, Target};
-use crate::config::{ConfigError, check_setting};
+use crate::config::ConfigError;
 use crate::consumer::ConsumerConfig;
 
 /// The rebalance protocol of a group (group.protocol).
@@ -85,14 +85,6 @@ fn parse_assignors(value: &str) -> Option<Vec<Assignor>> {
 }
 
 impl GroupConfig {
-    /// Sets a setting by its Kafka name.
-    ///
-    /// # Errors
-    /// [`ConfigError`] has the name, the value and the valid values.
-    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        check_setting(key, value, self.set_value(key, value))
-    }
-
     pub(super) fn coordinator(&self) -> Target {
         Target::Coordinator(CoordinatorKey {
             coordinator_type: CoordinatorType::Group,

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use milena_settings::form::{Choice, TEXT, millis, one_of};
-use milena_settings::{Settings as _, settings};
+use milena_settings::settings;
 
-use crate::config::{ConfigError, check_setting};
+use crate::config::ConfigError;
 use crate::consumer::{ConsumerConfig, IsolationLevel};
 
 /// What happens to records that the application has not acknowledged (share.acknowledgement.mode).
@@ -57,14 +57,6 @@ const ACQUIRE_MODE: Choice<AcquireMode> =
         .in_any_case();
 
 impl ShareConfig {
-    /// Sets a setting by its Kafka name.
-    ///
-    /// # Errors
-    /// [`ConfigError`] has the name, the value and the valid values.
-    pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        check_setting(key, value, self.set_value(key, value))
-    }
-
     /// Refuses the settings that only other consumers have.
     ///
     /// # Errors

@@ -4,7 +4,8 @@ use milena::producer::Acks;
 use milena::properties::ConfigProviders;
 use milena::{Admin, Consumer, GroupConsumer, Producer, ShareConsumer};
 use milena_broker::EmbeddedCluster;
-use milena_core::config::{CatalogEntry, Support, is_security_setting};
+use milena_core::catalog::{CatalogEntry, Support, is_security_setting};
+use milena_core::config::ClientScope;
 
 /// The settings whose default is not Java's. docs/configuration.md has the reasons.
 const OTHER_DEFAULTS: [&str; 10] = [
@@ -51,8 +52,9 @@ fn settings_01_each_one_works_or_is_accepted_or_refused() {
     assert_eq!(java_settings().count(), 335);
     for [client, name, kind, default] in java_settings() {
         let entry = CatalogEntry::find(name).expect(name);
-        assert!(["-", entry.default].contains(&default) || OTHER_DEFAULTS.contains(&name), "{name}");
-        let client = if entry.clients == "share" { "share" } else { client };
+        let has_same_default = default == "-" || default.eq_ignore_ascii_case(&entry.default);
+        assert!(has_same_default || OTHER_DEFAULTS.contains(&name), "{name}");
+        let client = if entry.clients == [ClientScope::Share] { "share" } else { client };
         let error = build(client, &[(name, "?")]).err().unwrap_or_default();
         let is_as_listed = match entry.support {
             Support::Refused if is_security_setting(name) => error.contains("remove the setting"),

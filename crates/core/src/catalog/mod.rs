@@ -1,9 +1,53 @@
-//! All names of settings that the clients know. Error messages and docs/configuration.md come from these two tables.
+//! All settings that the clients know by name. Error messages and docs/configuration.md are derived from this catalog.
+//!
+//! Most entries come from the `settings!` tables of the clients, so a new setting needs only its row there. `catalog.tsv` adds the settings
+//! that the driver handles (TLS, SASL and config providers), and those of Java's clients that are ignored or refused. `librdkafka.tsv` has
+//! advice for the names that only librdkafka uses.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
 
 use milena_protocol::HostPort;
+use milena_settings::Settings;
 use milena_settings::form::list_items;
 
-use super::error::ConfigError;
+use crate::admin::AdminConfig;
+use crate::config::{ClientConfig, ClientScope, ConfigError, ProducerConfig};
+use crate::consumer::ConsumerConfig;
+use crate::consumer::group::GroupConfig;
+use crate::consumer::share::ShareConfig;
+
+type Entries = BTreeMap<&'static str, CatalogEntry>;
+
+/// Adds configurations to the catalog. Their `set` is defined here, because its errors refer to the settings of all other clients.
+macro_rules! configurations {
+    ($($config:ty => $scope:ident,)*) => {
+        $(impl $config {
+            /// Sets a setting by its Kafka name.
+            ///
+            /// # Errors
+            /// This client does not have the setting, or the value is invalid.
+            pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
+                check_setting(key, value, self.set_value(key, value))
+            }
+        })*
+
+        fn add_configurations(entries: &mut Entries) {
+            $(add_rows::<$config>(ClientScope::$scope, entries);)*
+        }
+    };
+}
+
+configurations! {
+    ClientConfig => All,
+    ProducerConfig => Producer,
+    ConsumerConfig => Consumer,
+    GroupConfig => Group,
+    ShareConfig => Share,
+    AdminConfig => Admin,
+}
 
 /// What the clients do with a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,14 +61,14 @@ pub enum Support {
 }
 
 /// A setting of Kafka's Java clients 4.4, or of this client only.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct CatalogEntry {
     /// The name.
     pub name: &'static str,
-    /// `all`, or a list of `producer`, `consumer`, `group`, `share` and `admin`.
-    pub clients: &'static str,
+    /// The clients that accept it.
+    pub clients: Vec<ClientScope>,
     /// The default here. Empty if there is none.
-    pub default: &'static str,
+    pub default: String,
     /// What the clients do with it.
     pub support: Support,
     /// The meaning, or the reason with the remedy. Empty if the setting is a row of a configuration, which has its own text.
@@ -34,32 +78,37 @@ pub struct CatalogEntry {
 impl CatalogEntry {
     /// Returns all settings, sorted by name.
     pub fn all() -> impl Iterator<Item = Self> {
-        rows(include_str!("catalog.tsv")).map(|[name, clients, default, support, note]| {
+        let mut entries = Entries::new();
+        add_configurations(&mut entries);
+        for [name, default, support, note] in rows(include_str!("catalog.tsv")) {
             let support = match support {
                 "works" => Support::Works,
                 "accepted" => Support::Accepted,
                 _ => Support::Refused,
             };
-            Self { name, clients, default, support, note }
-        })
+            let clients = vec![ClientScope::All];
+            entries.insert(name, Self { name, clients, default: default.to_owned(), support, note });
+        }
+        entries.into_values()
     }
 
     /// Returns the setting with this name.
     pub fn find(name: &str) -> Option<Self> {
         Self::all().find(|entry| entry.name == name)
     }
+}
 
-    /// Names the clients that have the setting, for an error message.
-    pub(super) fn describe_clients(&self) -> String {
-        let describe = |client| match client {
-            "producer" => "producers",
-            "consumer" => "consumers",
-            "group" => "consumers in a group",
-            "share" => "share consumers",
-            "admin" => "admin clients",
-            _ => "all clients",
-        };
-        self.clients.split(',').map(describe).collect::<Vec<_>>().join(" and ")
+fn add_rows<C: Settings>(scope: ClientScope, entries: &mut Entries) {
+    let defaults = C::defaults();
+    for row in C::ROWS {
+        let entry = entries.entry(row.name).or_insert_with(|| CatalogEntry {
+            name: row.name,
+            clients: Vec::new(),
+            default: defaults.value(row.name).map(|value| value.text).unwrap_or_default(),
+            support: Support::Works,
+            note: "",
+        });
+        entry.clients.push(scope);
     }
 }
 
@@ -70,7 +119,7 @@ pub fn is_security_setting(name: &str) -> bool {
 }
 
 /// Returns the settings of librdkafka that Kafka's clients do not have: the name, Kafka's name if there is one, and advice.
-pub(super) fn librdkafka_settings() -> impl Iterator<Item = [&'static str; 3]> {
+fn librdkafka_settings() -> impl Iterator<Item = [&'static str; 3]> {
     rows(include_str!("librdkafka.tsv"))
 }
 
@@ -83,11 +132,7 @@ fn rows<const N: usize>(table: &'static str) -> impl Iterator<Item = [&'static s
 }
 
 /// Returns the result of `set`. `outcome` is the result from the client's table of settings: `None` if it has no row with this name.
-pub(crate) fn check_setting(
-    name: &str,
-    value: &str,
-    outcome: Option<Result<(), String>>,
-) -> Result<(), ConfigError> {
+fn check_setting(name: &str, value: &str, outcome: Option<Result<(), String>>) -> Result<(), ConfigError> {
     let mut value = value.trim();
     let expected = match outcome {
         Some(Ok(())) => return Ok(()),
@@ -110,10 +155,14 @@ fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError
     let key = entry.name.to_owned();
     let is_accepted = match entry.support {
         // In Java, all consumers have these settings, so accept them with their default values.
-        Support::Works if entry.clients == "share" && value.eq_ignore_ascii_case(entry.default) => true,
-        Support::Works => return Err(ConfigError::OfOtherClients { key, clients: entry.describe_clients() }),
+        Support::Works
+            if entry.clients == [ClientScope::Share] && value.eq_ignore_ascii_case(&entry.default) =>
+        {
+            true
+        }
+        Support::Works => return Err(ConfigError::OfOtherClients { key, clients: entry.clients }),
         Support::Accepted => !key.ends_with("serializer") || is_bytes_serializer(value),
-        Support::Refused => value.eq_ignore_ascii_case(entry.default),
+        Support::Refused => value.eq_ignore_ascii_case(&entry.default),
     };
     if is_accepted || value.is_empty() {
         return Ok(());

@@ -7,8 +7,9 @@ use std::{env, fs};
 use milena_protocol::records::Compression;
 use milena_settings::{Row, Settings};
 
-use super::{CatalogEntry, ClientConfig, ConfigError, ProducerConfig, Support, catalog, is_security_setting};
+use super::{CatalogEntry, Support, is_security_setting, librdkafka_settings};
 use crate::admin::AdminConfig;
+use crate::config::{ClientConfig, ClientScope, ConfigError, ProducerConfig};
 use crate::consumer::ConsumerConfig;
 use crate::consumer::group::GroupConfig;
 use crate::consumer::share::ShareConfig;
@@ -19,17 +20,17 @@ const MARKER: &str =
 
 fn check_rows<C: Settings + Default + PartialEq + Debug>() {
     for row in C::ROWS {
-        let entry = CatalogEntry::find(row.name).unwrap_or_else(|| panic!("add {} to catalog.tsv", row.name));
+        let entry = CatalogEntry::find(row.name).unwrap();
         let mut config = C::default();
         if !entry.default.is_empty() {
-            config.set_value(row.name, entry.default).unwrap().unwrap();
+            config.set_value(row.name, &entry.default).unwrap().unwrap();
         }
         assert_eq!(config, C::default(), "the default of {}", row.name);
     }
 }
 
 #[test]
-fn catalog_has_each_row_with_its_default() {
+fn setting_the_listed_default_changes_nothing() {
     check_rows::<ClientConfig>();
     check_rows::<ProducerConfig>();
     check_rows::<ConsumerConfig>();
@@ -45,7 +46,7 @@ fn settings_02_librdkafka_names_have_a_way_out() {
         error("queue.buffering.max.ms"),
         "`queue.buffering.max.ms` is librdkafka's name of `linger.ms`"
     );
-    for [name, in_kafka, advice] in catalog::librdkafka_settings() {
+    for [name, in_kafka, advice] in librdkafka_settings() {
         assert!(CatalogEntry::find(in_kafka).is_some() || !advice.is_empty(), "{name}");
         let error = error(name);
         assert!(["librdkafka", in_kafka, advice].iter().all(|part| error.contains(part)), "{error}");
@@ -76,17 +77,20 @@ fn tables() -> String {
     let accepted =
         with(Support::Accepted).map(|entry| [code(entry.name), with_advice(entry.name, entry.note)]);
     let refused = with(Support::Refused)
-        .map(|entry| [code(entry.name), code(entry.default), with_advice(entry.name, entry.note)]);
-    let librdkafka = catalog::librdkafka_settings()
+        .map(|entry| [code(entry.name), code(&entry.default), with_advice(entry.name, entry.note)]);
+    let librdkafka = librdkafka_settings()
         .map(|[name, in_kafka, advice]| [code(name), code(in_kafka), with_advice(name, advice)]);
+    let of = |scope| {
+        move |entry: &CatalogEntry| entry.clients.contains(&scope) && !is_security_setting(entry.name)
+    };
     [
-        working::<ClientConfig>("All clients", "all"),
-        working::<ProducerConfig>("Producer", "producer"),
-        working::<ConsumerConfig>("Consumer", "consumer"),
-        working::<GroupConfig>("Consumer in a group", "group"),
-        working::<ShareConfig>("Share consumer", "share"),
-        working::<AdminConfig>("Admin", "admin"),
-        working::<ClientConfig>("TLS and SASL", "security"),
+        working::<ClientConfig>("All clients", of(ClientScope::All)),
+        working::<ProducerConfig>("Producer", of(ClientScope::Producer)),
+        working::<ConsumerConfig>("Consumer", of(ClientScope::Consumer)),
+        working::<GroupConfig>("Consumer in a group", of(ClientScope::Group)),
+        working::<ShareConfig>("Share consumer", of(ClientScope::Share)),
+        working::<AdminConfig>("Admin", of(ClientScope::Admin)),
+        working::<ClientConfig>("TLS and SASL", |entry| is_security_setting(entry.name)),
         table("Accepted without effect", ["setting", "why"], accepted),
         table("Refused", ["setting", "accepted value", "why, and what to do"], refused),
         table("Names of librdkafka", ["librdkafka", "here", "note"], librdkafka),
@@ -94,16 +98,13 @@ fn tables() -> String {
     .concat()
 }
 
-fn working<C: Settings>(title: &str, section: &str) -> String {
-    let is_listed = |entry: &CatalogEntry| {
-        let sections = if is_security_setting(entry.name) { "security" } else { entry.clients };
-        entry.support == Support::Works && sections.contains(section)
-    };
+fn working<C: Settings>(title: &str, is_in_section: impl Fn(&CatalogEntry) -> bool) -> String {
+    let is_listed = |entry: &CatalogEntry| entry.support == Support::Works && is_in_section(entry);
     let rows = CatalogEntry::all().filter(is_listed).map(|entry| {
         let meaning =
             doc::<C>(entry.name).or(doc::<ClientConfig>(entry.name)).unwrap_or(entry.note.to_owned());
         assert!(!meaning.is_empty(), "{} needs a row or a note", entry.name);
-        [code(entry.name), code(entry.default), meaning.trim().to_owned()]
+        [code(entry.name), code(&entry.default), meaning.trim().to_owned()]
     });
     table(title, ["setting", "default", "meaning"], rows)
 }
