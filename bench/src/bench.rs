@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use anyhow::{Result, anyhow};
-use milena_broker::CertificateAuthority;
+use milena_broker::security::CertificateAuthority;
 use milena_interop::RealKafka;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;

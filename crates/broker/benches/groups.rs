@@ -14,7 +14,8 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use milena_broker::{BoundedTime, Broker, BrokerConfig};
+use milena_broker::config::BoundedTime;
+use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };

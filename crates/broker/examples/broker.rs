@@ -5,7 +5,8 @@
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use milena_broker::{Broker, BrokerConfig, FsyncPolicy, ListenerConfig};
+use milena_broker::config::{FsyncPolicy, ListenerConfig};
+use milena_broker::{Broker, BrokerConfig};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);

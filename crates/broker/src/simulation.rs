@@ -162,7 +162,7 @@ impl SimulatedBroker {
         )?;
         let broker = Arc::new(broker);
         let apis = Arc::new(KafkaApis::new(broker.clone()));
-        let listen = |listener: &crate::ListenerConfig| {
+        let listen = |listener: &crate::configs::ListenerConfig| {
             let purpose = (&*listener.name, broker.config.is_for_clients(&listener.name));
             SimulatedListener::new(purpose, &broker.config.socket, &broker.configs, &broker.gate)
         };
@@ -460,7 +460,7 @@ impl SimulatedMembership {
     }
 }
 
-fn endpoint(listener: &crate::ListenerConfig) -> BrokerEndpoint {
+fn endpoint(listener: &crate::configs::ListenerConfig) -> BrokerEndpoint {
     BrokerEndpoint {
         listener: listener.name.clone(),
         host: listener.advertised_host.clone().unwrap_or_else(|| listener.bind.ip().to_string()),

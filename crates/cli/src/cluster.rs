@@ -6,10 +6,9 @@ use std::time::Duration;
 use std::{fmt, fs};
 
 use anyhow::{Context as _, anyhow};
-use milena_broker::{
-    Broker, BrokerConfig, BrokerError, DataDirState, EmbeddedCluster, ListenerConfig, RunningBroker,
-    StartedOrJoined,
-};
+use milena_broker::config::ListenerConfig;
+use milena_broker::discovery::{DataDirState, RunningBroker, StartedOrJoined};
+use milena_broker::{Broker, BrokerConfig, BrokerError, EmbeddedCluster};
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;

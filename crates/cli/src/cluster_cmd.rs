@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, bail};
+use milena_broker::EmbeddedCluster;
+use milena_broker::discovery::DataDirState;
 use milena_broker::report::{Report, Verdict};
 use milena_broker::scenario::PlayedScenario;
-use milena_broker::{DataDirState, EmbeddedCluster};
 use milena_control::{
     BegunFault, ClusterStatus, Command, ControlClient, ControlPort, ControlRequest, ReportedBroker,
 };

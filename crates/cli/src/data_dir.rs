@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use milena_broker::running;
+use milena_broker::discovery::running;
 
 /// The default of `--data`.
 pub(crate) const DEFAULT: &str = "./.milena";

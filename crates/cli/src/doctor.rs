@@ -15,7 +15,7 @@ const LABEL_WIDTH: usize = 9;
 
 pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Outcome> {
     // Starting the embedded broker would change its directory.
-    if global.bootstrap().is_none() && milena_broker::running(&global.data).is_none() {
+    if global.bootstrap().is_none() && milena_broker::discovery::running(&global.data).is_none() {
         let dir = global.data.display();
         anyhow::bail!("no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE");
     }

@@ -202,7 +202,7 @@ fn init_log(cli: &Cli) {
     let log = log.log_internal_errors(false).with_filter_reloading();
     let handle = log.reload_handle();
     log.finish().with(SecurityWarningsOnce::default()).init();
-    milena_broker::on_log_levels(move |changed| {
+    milena_broker::config::on_log_levels(move |changed| {
         drop(handle.reload(EnvFilter::new(format!("{initial},{changed}"))));
     });
 }

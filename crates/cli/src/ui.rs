@@ -11,7 +11,8 @@ use std::{env, fs};
 
 use anyhow::Context as _;
 use milena::properties::ClientKind;
-use milena_broker::{EmbeddedCluster, FsyncPolicy};
+use milena_broker::EmbeddedCluster;
+use milena_broker::config::FsyncPolicy;
 use milena_control::{ControlClient, ControlPort};
 use milena_schemas::SchemaRegistry;
 use milena_ui::{AccessConfig, ClusterConfig, ControlAccess, UiServer};

@@ -18,12 +18,12 @@ use super::{
     BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, ServiceSpec, check_data_dir, count_brokers,
 };
 use crate::broker::{check_owner, lock_with_retries};
-use crate::configs::{SecurityConfig, warn_of_ignored_settings};
+use crate::configs::{ListenerConfig, SecurityConfig, warn_of_ignored_settings};
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
 use crate::node::{DataDir, apply_remembered_settings};
 use crate::tasks::blocking;
 use crate::tasks::open_files::{log_files, max_connections_of};
-use crate::{BrokerConfig, BrokerError, ListenerConfig};
+use crate::{BrokerConfig, BrokerError};
 
 /// The listener for requests between brokers, including the controller's.
 const INTERNAL: &str = "INTERNAL";

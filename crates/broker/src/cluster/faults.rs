@@ -114,7 +114,7 @@ impl EmbeddedCluster {
     /// Makes each fsync on a broker's disk fail. It is then unknown what is on disk, so the log directory is offline, like with
     /// [`disk_full`](Self::disk_full), until the fault ends and the logs are recovered.
     ///
-    /// The fault takes effect with the next fsync: with each append under [`FsyncPolicy::EveryBatch`](crate::FsyncPolicy::EveryBatch),
+    /// The fault takes effect with the next fsync: with each append under [`FsyncPolicy::EveryBatch`](milena_storage::FsyncPolicy::EveryBatch),
     /// otherwise with role changes, full segments and background flushes. The broker cannot [`restart`](Self::restart) with this fault.
     ///
     /// # Errors

@@ -33,6 +33,7 @@ use self::runtime::ClusterRuntime;
 use self::scenario::ScenarioHistory;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 use self::service::RunningService;
+use crate::configs::ListenerConfig;
 use crate::control_plane::controller::{Controller, ControllerError, CreateTopic, TopicSelector};
 use crate::control_plane::registry::{
     CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryStore, SINGLE_BROKER_REGISTRY_FILE,
@@ -41,7 +42,7 @@ use crate::faults::journal::Journal;
 use crate::faults::{BrokerFaults, ClientTable, FaultyNetwork, Intercepts};
 use crate::node::{BrokerContext, DataDir, RunningBroker};
 use crate::tasks::{TaskGate, random_uuid};
-use crate::{Broker, BrokerConfig, BrokerError, ListenerConfig};
+use crate::{Broker, BrokerConfig, BrokerError};
 
 pub use self::builder::EmbeddedClusterBuilder;
 pub use self::error::ClusterError;

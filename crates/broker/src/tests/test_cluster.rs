@@ -15,12 +15,13 @@ use milena_storage::fs::{DiskFaults, MemoryFileSystem, SharedFileSystem};
 use tokio::time::timeout;
 
 use crate::cluster_state::PartitionRegistration;
+use crate::configs::{ListenerConfig, SecurityConfig};
 use crate::control_plane::controller::CreateTopic;
 use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistryStore};
 use crate::faults::{BrokerFaults, Host};
 use crate::network::{BrokerConnector, InterBrokerConnection};
 use crate::tasks::Clock;
-use crate::{Broker, BrokerConfig, ListenerConfig, SecurityConfig};
+use crate::{Broker, BrokerConfig};
 
 /// Connects to a broker as a client.
 pub(crate) async fn connect(address: SocketAddr) -> io::Result<InterBrokerConnection> {

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::{
-    Broker, BrokerConfig, BrokerError, DataDirState, FsyncPolicy, ListenerConfig, StartedOrJoined, running,
-};
+use milena_broker::config::{FsyncPolicy, ListenerConfig};
+use milena_broker::discovery::{DataDirState, StartedOrJoined, running};
+use milena_broker::{Broker, BrokerConfig, BrokerError};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{DescribeLogDirsRequest, MetadataRequest};
 use milena_storage::fs::{DiskFaults, MemoryFileSystem};

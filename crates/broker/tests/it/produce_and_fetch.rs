@@ -371,8 +371,8 @@ async fn list_offsets_refuses_a_repeated_partition() {
 #[tokio::test]
 async fn all_fsync_policies_work() {
     for fsync in [
-        milena_broker::FsyncPolicy::EveryBatch,
-        milena_broker::FsyncPolicy::Interval(Duration::from_millis(1)),
+        milena_broker::config::FsyncPolicy::EveryBatch,
+        milena_broker::config::FsyncPolicy::Interval(Duration::from_millis(1)),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let mut config = BrokerConfig::new(dir.path());

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use milena_broker::FsyncPolicy;
+use milena_broker::config::FsyncPolicy;
 use milena_protocol::host_port::bare_host;
 
 use super::TopicSpec;

@@ -190,7 +190,7 @@ impl Global {
             self.settings = SettingsFile::read(path).map_err(invalid)?;
         } else if self.bootstrap().is_none()
             && of_admin.exists()
-            && milena_broker::running(&self.data).is_some()
+            && milena_broker::discovery::running(&self.data).is_some()
         {
             self.settings = SettingsFile::read_login(&of_admin).map_err(invalid)?;
         }
@@ -206,7 +206,7 @@ impl Global {
             return Ok(());
         };
         let problem = format!("{} has no bootstrap.servers", file.display());
-        if self.settings.is_secured() && milena_broker::running(&self.data).is_none() {
+        if self.settings.is_secured() && milena_broker::discovery::running(&self.data).is_none() {
             return Err(usage_error(format!("{problem}: add -b HOST:PORT")));
         }
         say(&format!(

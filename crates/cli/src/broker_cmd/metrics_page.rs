@@ -15,7 +15,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use milena::metrics::Metrics;
-use milena_broker::TelemetryReceiver;
+use milena_broker::telemetry::TelemetryReceiver;
 use parking_lot::Mutex;
 use subtle::ConstantTimeEq as _;
 use tokio::net::{TcpListener, TcpStream};

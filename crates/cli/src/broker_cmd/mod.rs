@@ -11,7 +11,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
-use milena_broker::{Broker, BrokerConfig, BrokerError, DEFAULT_LISTENER, DataDirState, EmbeddedCluster};
+use milena_broker::config::DEFAULT_LISTENER;
+use milena_broker::discovery::DataDirState;
+use milena_broker::{Broker, BrokerConfig, BrokerError, EmbeddedCluster};
 use milena_protocol::ErrorCode;
 
 use self::metrics_page::MetricsPage;

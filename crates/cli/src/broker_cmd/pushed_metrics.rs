@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use milena::metadata::Uuid;
 use milena::metrics::{Metric, MetricKind, MetricLabels, Metrics};
-use milena_broker::ClientTelemetry;
+use milena_broker::telemetry::ClientTelemetry;
 
 /// The memory limits for the metrics of all clients together, and of a single client.
 const BYTES_MAX: usize = 32 << 20;

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
 use milena::properties::{self, ConfigProviders};
-use milena_broker::{BrokerConfig, EmbeddedClusterBuilder, ListenerConfig};
+use milena_broker::config::ListenerConfig;
+use milena_broker::{BrokerConfig, EmbeddedClusterBuilder};
 
 use super::image_variables;
 use crate::args::{BrokerArgs, Global};

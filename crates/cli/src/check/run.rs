@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use milena_broker::EmbeddedCluster;
 use milena_broker::report::Report;
 use milena_broker::scenario::{ClientTraffic, Scenario};
-use milena_broker::{EmbeddedCluster, GroupOffset, GroupStatus};
+use milena_broker::status::{GroupOffset, GroupStatus};
 use tokio::time::{Instant, sleep};
 
 use super::collector::{Collector, is_output};

@@ -3,8 +3,10 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use milena_broker::config::FsyncPolicy;
 use milena_broker::scenario::Scenario;
-use milena_broker::{BrokerState, ClusterError, EmbeddedCluster, FsyncPolicy};
+use milena_broker::status::BrokerState;
+use milena_broker::{ClusterError, EmbeddedCluster};
 use milena_control::{
     BegunFault, ClusterStatus, Command, ControlError, ControlErrorKind, ReportedBroker, ReportedClient,
     ReportedPartition, WatchedCluster,

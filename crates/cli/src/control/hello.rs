@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milena_broker::{ClientProperties, EmbeddedCluster};
+use milena_broker::EmbeddedCluster;
+use milena_broker::security::ClientProperties;
 use milena_control::{ClientSettings, Hello, Login, PROTOCOL_VERSION};
 use milena_schemas::server::ClusterExt as _;
 

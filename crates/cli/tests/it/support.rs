@@ -151,7 +151,7 @@ impl Sandbox {
     /// Waits until a broker uses the data directory.
     pub(crate) fn until_a_broker_runs(&self) {
         let deadline = Instant::now() + LIMIT;
-        while milena_broker::running(&self.data()).is_none() {
+        while milena_broker::discovery::running(&self.data()).is_none() {
             assert!(Instant::now() < deadline, "no broker came up");
             thread::yield_now();
         }

@@ -5,7 +5,7 @@ use std::fs;
 use milena::consumer::StartAt;
 use milena::security::Tls;
 use milena::{ClientConfig, Consumer, ErrorKind, Producer, Record, TopicPartition};
-use milena_broker::CertificateAuthority;
+use milena_broker::security::CertificateAuthority;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use milena::security::{Sasl, Tls};
 use milena::{ClientConfig, Error, ErrorKind, Producer, Record};
-use milena_broker::{Broker, BrokerConfig, CertificateAuthority};
+use milena_broker::security::CertificateAuthority;
+use milena_broker::{Broker, BrokerConfig};
 use tempfile::TempDir;
 
 use crate::MARKER;

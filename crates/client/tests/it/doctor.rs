@@ -7,9 +7,9 @@ use milena::doctor::FindingCode as Code;
 use milena::doctor::{Doctor, FailureKind, Report, StepKind};
 use milena::security::{Sasl, Tls};
 use milena::{Admin, ClientConfig};
+use milena_broker::security::CertificateAuthority;
 use milena_broker::{
-    Broker, BrokerConfig, CertificateAuthority, EmbeddedCluster, EmbeddedClusterBuilder, Intercept,
-    InterceptAction,
+    Broker, BrokerConfig, EmbeddedCluster, EmbeddedClusterBuilder, Intercept, InterceptAction,
 };
 use milena_protocol::ApiKey;
 use milena_protocol::messages::MetadataRequest;

@@ -7,9 +7,8 @@ use milena::consumer::StartAt;
 use milena::security::{Sasl, Tls};
 use milena::{Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition};
 use milena_broker::protocol::ApiKey;
-use milena_broker::{
-    Broker, BrokerConfig, CertificateAuthority, EmbeddedCluster, Intercept, InterceptAction,
-};
+use milena_broker::security::CertificateAuthority;
+use milena_broker::{Broker, BrokerConfig, EmbeddedCluster, Intercept, InterceptAction};
 
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 

@@ -9,7 +9,8 @@ use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::consumer::StartAt;
 use milena::metrics::Metrics;
 use milena::{Admin, Consumer, GroupConsumer, Producer, Record, TopicPartition};
-use milena_broker::{EmbeddedCluster, TelemetryReceiver};
+use milena_broker::EmbeddedCluster;
+use milena_broker::telemetry::TelemetryReceiver;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

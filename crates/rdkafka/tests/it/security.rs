@@ -4,7 +4,8 @@ use std::error::Error;
 use std::fs;
 use std::sync::mpsc;
 
-use milena_broker::{Broker, BrokerConfig, CertificateAuthority, EmbeddedCluster};
+use milena_broker::security::CertificateAuthority;
+use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use milena_security::login::BearerToken;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::OAuthToken;

@@ -14,7 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use milena_broker::ServiceListener;
+use milena_broker::internal::ServiceListener;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

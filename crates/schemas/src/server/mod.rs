@@ -28,10 +28,8 @@ mod store;
 
 use std::time::Duration;
 
-use milena_broker::{
-    ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, FaultGuard, ServiceListener, ServiceLogs,
-    ServiceSpec, ServiceStart, ServiceTask,
-};
+use milena_broker::internal::{ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask};
+use milena_broker::{ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, FaultGuard};
 
 use self::store::Store;
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::{ClusterError, NewRecord, ServiceLogs};
+use milena_broker::internal::ServiceLogs;
+use milena_broker::{ClusterError, NewRecord};
 use tokio::sync::{Mutex, RwLock, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;

@@ -8,11 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use milena_broker::BrokerConfig;
+use milena_broker::config::ListenerConfig;
 use milena_broker::simulation::{
     BoxFuture, KilledBroker, ReplicaView, RequestEntry, RequestTap, ResponseTap, SimulatedBroker,
     SimulatedMembership,
 };
-use milena_broker::{BrokerConfig, ListenerConfig};
 use milena_protocol::{ApiKey, Frame};
 use milena_storage::FsyncPolicy;
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, FileSystem, MemoryFileSystem};

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
-use milena_broker::{CertificateAuthority, IssuedCertificate};
+use milena_broker::security::{CertificateAuthority, IssuedCertificate};
 use milena_interop::{RealKafka, tools};
 use milena_security::jwt;
 use milena_security::tls::{Pem, signing_key};

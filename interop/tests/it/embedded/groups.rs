@@ -9,7 +9,8 @@ use anyhow::{Context as _, Result, ensure};
 use milena::admin::NewTopic;
 use milena::consumer::Pattern;
 use milena::{Consumer, Producer, Record};
-use milena_broker::{BoundedTime, Broker, BrokerConfig};
+use milena_broker::config::BoundedTime;
+use milena_broker::{Broker, BrokerConfig};
 use milena_interop::{Output, tools};
 
 use super::broker_for_kafkas_programs;

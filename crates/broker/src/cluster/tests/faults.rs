@@ -366,7 +366,7 @@ async fn follower_with_a_full_disk_leaves_the_isr() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_35_failed_fsync_takes_the_logs_offline_until_recovery() {
     let builder = EmbeddedCluster::builder().brokers(1);
-    let builder = builder.configure(|config| config.fsync = crate::FsyncPolicy::EveryBatch);
+    let builder = builder.configure(|config| config.fsync = milena_storage::FsyncPolicy::EveryBatch);
     let cluster = builder.start().await.unwrap();
     cluster.create_topic("orders", 1, 1).await.unwrap();
     let request = produce_request(&cluster, 0, 10);

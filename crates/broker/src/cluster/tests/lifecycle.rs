@@ -186,13 +186,13 @@ async fn directory_belongs_to_a_cluster_or_to_a_single_broker() {
     let builder = |brokers| EmbeddedCluster::builder().brokers(brokers).data_dir(dir.path());
     assert_eq!(EmbeddedCluster::broker_count_in(dir.path()), None);
     let cluster = builder(2).start().await.unwrap();
-    assert_eq!(crate::running(dir.path()).unwrap().bootstrap, cluster.bootstrap());
+    assert_eq!(crate::node::running(dir.path()).unwrap().bootstrap, cluster.bootstrap());
     cluster.kill(2).unwrap();
     cluster.pause(1).unwrap();
     let states: Vec<_> = cluster.status().into_iter().map(|broker| broker.state).collect();
     assert_eq!(states, [BrokerState::Paused, BrokerState::Down]);
     cluster.shutdown().await.unwrap();
-    assert_eq!(crate::running(dir.path()), None);
+    assert_eq!(crate::node::running(dir.path()), None);
     assert_eq!(EmbeddedCluster::broker_count_in(dir.path()), Some(2));
 
     let fewer = builder(1).start().await.unwrap_err();

@@ -17,14 +17,14 @@ use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::fs::MemoryFileSystem;
 
 use crate::cluster_state::PartitionRegistration;
-use crate::configs::DEFAULT_REPLICA_LAG_TIME_MAX;
+use crate::configs::{DEFAULT_REPLICA_LAG_TIME_MAX, ReplicaSelector};
 use crate::metadata_cache::{BrokerInfo, MetadataUpdate, PartitionUpdate, TopicUpdate};
 use crate::network::InterBrokerConnection;
 use crate::replica_manager::LeaderAndIsrTopic;
 use crate::replica_manager::Partition;
 use crate::replica_manager::replica::{AlterPartition, AlterPartitionResult};
 use crate::tests::test_cluster::{connect, produce_request, record};
-use crate::{Broker, BrokerConfig, ReplicaSelector};
+use crate::{Broker, BrokerConfig};
 
 const TOPIC: Uuid = Uuid([9; 16]);
 const IDS: [i32; 3] = [1, 2, 3];

@@ -5,7 +5,8 @@ mod apis;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use milena_broker::{Broker, BrokerConfig, ListenerConfig};
+use milena_broker::config::ListenerConfig;
+use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use milena_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic,

@@ -1,6 +1,7 @@
 //! Brokers that log in to each other with Kafka's settings.
 
-use milena_broker::{CertificateAuthority, ClusterError, EmbeddedCluster};
+use milena_broker::security::CertificateAuthority;
+use milena_broker::{ClusterError, EmbeddedCluster};
 use milena_protocol::ErrorCode;
 
 use crate::support::{Client, batch};

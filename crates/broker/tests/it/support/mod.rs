@@ -8,8 +8,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
+use milena_broker::config::ListenerConfig;
 use milena_broker::simulation::{BoxFuture, ReplicaView, Stream, World, WorldGuard, enter};
-use milena_broker::{Broker, BrokerConfig, ListenerConfig};
+use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::produce_response::PartitionProduceResponse;

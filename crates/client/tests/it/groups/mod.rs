@@ -17,7 +17,8 @@ use std::time::Duration;
 use milena::admin::NewTopic;
 use milena::consumer::{GroupControl, PartitionReader, Pattern, RebalanceListener, StartAt};
 use milena::{Admin, Consumer, ErrorKind, GroupConsumer, Producer, Record, TopicPartition};
-use milena_broker::{BoundedTime, Broker, BrokerConfig};
+use milena_broker::config::BoundedTime;
+use milena_broker::{Broker, BrokerConfig};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;
 

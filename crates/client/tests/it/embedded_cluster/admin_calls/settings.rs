@@ -4,7 +4,8 @@ use milena::admin::ConfigResource::{self, Broker, BrokerDefaults, BrokerLogger, 
 use milena::admin::{ConfigAlteration, ConfigEntry, ConfigSource, OffsetSpec};
 use milena::security::Tls;
 use milena::{Admin, ClientConfig, ErrorCode, ErrorKind, Producer, Record};
-use milena_broker::{CertificateAuthority, EmbeddedCluster};
+use milena_broker::EmbeddedCluster;
+use milena_broker::security::CertificateAuthority;
 
 use super::{code, start, t0};
 use crate::embedded_cluster::{LIMIT, TestResult};
