@@ -10,6 +10,7 @@ use crate::faults::ClientStatus;
 
 /// The status of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct BrokerStatus {
     /// The broker's id.
     pub id: i32,

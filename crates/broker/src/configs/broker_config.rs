@@ -243,6 +243,7 @@ impl BrokerConfig {
 
 /// How a leader chooses the replica that a consumer reads from (KIP-392).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub enum ReplicaSelector {
     /// Always the leader (`LeaderSelector`).
     #[default]

@@ -153,6 +153,7 @@ impl BoundedTime {
 
 /// An assignor of the coordinator (KIP-848).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum ConsumerGroupAssignor {
     /// `uniform`: gives each member the same number of partitions, and moves as few as possible.
     Uniform,
@@ -181,6 +182,7 @@ impl ConsumerGroupAssignor {
 
 /// Which groups change their protocol when a member of the other protocol joins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ConsumerGroupMigrationPolicy {
     /// `bidirectional`: both directions.
     Bidirectional,

@@ -34,6 +34,7 @@ const ADDRESS_FILE_MAX: usize = 64 * 1024;
 
 /// A broker that is running on a data directory, in this process or another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct RunningBroker {
     /// The bootstrap servers for clients, `host:port`, separated by commas.
     pub bootstrap: String,

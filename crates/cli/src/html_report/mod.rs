@@ -159,6 +159,7 @@ fn finding_tag(finding: &Finding) -> (&'static str, &'static str) {
         FindingKind::Stalled => (class, "stalled"),
         FindingKind::LeftOpen => (class, "left open"),
         FindingKind::NotTested => ("", "not tested"),
+        _ => (class, "other"),
     }
 }
 

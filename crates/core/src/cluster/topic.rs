@@ -121,6 +121,7 @@ pub(crate) fn touch(last_used: &AtomicU64, now: Instant) {
 
 /// A partition with its leader and replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PartitionInfo {
     /// The topic's name.
     pub topic: Arc<str>,

@@ -12,6 +12,7 @@ use crate::time::Instant;
 
 /// The reason of a metadata refresh. If there are several, the first one is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum RefreshReason {
     /// Only bootstrap.servers are known.
     Bootstrap,

@@ -11,6 +11,7 @@ use crate::faults::journal::ClientName;
 ///
 /// Times that end with `_ms` are milliseconds since the journal started.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Report {
     /// The sum of all findings.
     pub verdict: Verdict,
@@ -49,6 +50,7 @@ pub enum Verdict {
 
 /// One thing that went wrong for one client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Finding {
     /// What went wrong.
     pub kind: FindingKind,
@@ -73,6 +75,7 @@ pub struct Finding {
 /// The kind of a [`Finding`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum FindingKind {
     /// Records that were acknowledged, or received with acks=0, and not kept.
     Lost,
@@ -92,6 +95,7 @@ pub enum FindingKind {
 
 /// A place of a [`Finding`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Evidence {
     /// The topic.
     pub topic: String,
@@ -107,6 +111,7 @@ pub struct Evidence {
 
 /// What a client did.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ClientSummary {
     /// Its name.
     pub name: ClientName,
@@ -128,6 +133,7 @@ pub struct ClientSummary {
 
 /// The faults, the leaders and the rates of the clients over time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Timeline {
     /// The length of a step in `rates`.
     pub step_ms: u64,
@@ -141,6 +147,7 @@ pub struct Timeline {
 
 /// The time of a fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct FaultSpan {
     /// Its description.
     pub what: String,
@@ -154,6 +161,7 @@ pub struct FaultSpan {
 
 /// A new leader of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct LeaderChange {
     /// When the controller decided it.
     pub at_ms: u64,
@@ -167,6 +175,7 @@ pub struct LeaderChange {
 
 /// The records of a client in each step of a [`Timeline`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ClientRate {
     /// The client.
     pub client: ClientName,

@@ -118,6 +118,7 @@ impl FromStr for Scenario {
 
 /// A scenario that has ended. Its times are milliseconds since the journal started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct PlayedScenario {
     /// The scenario.
     pub scenario: Scenario,

@@ -12,6 +12,7 @@ pub(crate) type Millis = u64;
 
 /// A client as the brokers see it: all connections with the same client.id and library.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ClientName {
     /// Its client.id.
     pub id: String,
