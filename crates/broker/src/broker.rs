@@ -305,6 +305,7 @@ impl Broker {
     }
 
     /// The description of this broker that other processes find in the data directory.
+    #[doc(hidden)]
     pub fn announcement(&self) -> RunningBroker {
         RunningBroker {
             bootstrap: self.bootstrap(),

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::task::Poll;
 
 pub use milena_core::cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo};
+pub use milena_core::metadata::MetadataView;
 use milena_core::metadata::{AuthenticationWatch, MetadataError, MetadataHandle};
-pub use milena_core::metadata::{MetadataView, RefreshReason, RefreshReport};
+#[doc(hidden)]
+pub use milena_core::metadata::{RefreshReason, RefreshReport};
 pub use milena_protocol::Uuid;
 
 use crate::clock::Clock;
@@ -52,6 +54,7 @@ impl MetadataWatch {
     }
 
     /// The refreshes since the last call, oldest first. At most 64 are stored.
+    #[doc(hidden)]
     pub fn take_refreshes(&self) -> Vec<RefreshReport> {
         if self.clock.process.is_forked() {
             return Vec::new();

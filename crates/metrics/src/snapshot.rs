@@ -32,6 +32,7 @@ pub struct Metric {
 
 impl Metric {
     /// Estimates the memory in bytes, to limit the metrics that are kept of untrusted clients.
+    #[doc(hidden)]
     pub fn estimated_size(&self) -> usize {
         const LABEL_OVERHEAD: usize = 96;
         let labels = self.labels.iter().map(|(name, value)| name.len() + value.len() + LABEL_OVERHEAD);

@@ -159,6 +159,7 @@ impl EmbeddedCluster {
 
     /// The number of brokers of the cluster whose data is in `dir`; `None` if there is no cluster's data. The cluster does not have to be
     /// running.
+    #[doc(hidden)]
     pub fn broker_count_in(dir: &Path) -> Option<i32> {
         let fs = RealFileSystem::shared();
         if !fs.exists(&dir.join(CLUSTER_REGISTRY_FILE)) {

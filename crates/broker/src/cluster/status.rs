@@ -59,6 +59,7 @@ impl EmbeddedCluster {
     }
 
     /// Forgets the past silences of the [`clients`](Self::clients). Call it with a fault, to see the effect of that fault alone.
+    #[doc(hidden)]
     pub fn reset_client_silences(&self) {
         self.clients.reset_silences(Instant::now());
     }

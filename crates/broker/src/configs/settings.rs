@@ -112,6 +112,7 @@ impl BrokerConfig {
     ///
     /// # Errors
     /// [`BrokerError::InvalidConfig`] for an invalid value, and for an unknown name that looks like a security setting.
+    #[doc(hidden)]
     pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
         let lowercase = name.contains(".allow.unverified.").then(|| value.to_lowercase());
         let value = lowercase.as_deref().unwrap_or(value);

@@ -67,6 +67,7 @@ struct Indexes {
 
 impl Cluster {
     /// A cluster of which only bootstrap.servers are known. The addresses get the ids −1, −2, ….
+    #[doc(hidden)]
     pub fn bootstrap<'a>(addresses: impl IntoIterator<Item = (&'a str, u16)>) -> Self {
         let mut cluster = Self { is_bootstrap: true, ..Self::default() };
         addresses.into_iter().for_each(|(host, port)| cluster.add_address(host, port));
@@ -105,7 +106,7 @@ impl Cluster {
     }
 
     /// The cluster id that all nodes must have, even during a rebootstrap. `None` until a broker has sent one.
-    pub fn expected_id(&self) -> Option<&Arc<str>> {
+    pub(crate) fn expected_id(&self) -> Option<&Arc<str>> {
         self.id.as_ref().or(self.former_id.as_ref())
     }
 

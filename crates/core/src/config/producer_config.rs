@@ -31,6 +31,7 @@ pub enum Acks {
 
 impl Acks {
     /// The number in the request.
+    #[doc(hidden)]
     pub const fn to_wire(self) -> i16 {
         match self {
             Self::None => 0,
