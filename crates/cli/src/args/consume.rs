@@ -28,6 +28,7 @@ Format tokens, the same as in kcat:
   %t %p %o   topic, partition, offset
   %T         timestamp in milliseconds since 1970, UTC
   %h         headers, name=value,name=value
+  %{NAME}    the value of the last header with this name, or null if there is none (not in kcat)
   %%         a percent sign;  \n \r \t \xNN \\  as in C";
 
 /// Consume records

@@ -11,7 +11,7 @@ use super::unescape;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Format {
     parts: Vec<Part>,
-    /// The text for a null key or payload. Empty by default.
+    /// The text for a null key, payload or header. Empty by default.
     null: Vec<u8>,
 }
 
@@ -29,6 +29,8 @@ enum Part {
     Offset,
     Timestamp,
     Headers,
+    /// The value of the last header with this name.
+    Header(String),
 }
 
 impl Format {
@@ -51,6 +53,13 @@ impl Format {
                 Some('o') => Part::Offset,
                 Some('T') => Part::Timestamp,
                 Some('h') => Part::Headers,
+                Some('{') => {
+                    let Some((name, after_name)) = tokens.as_str().split_once('}') else {
+                        return Err("`%{` is not closed: write `%{NAME}` to print the header NAME".to_owned());
+                    };
+                    tokens = after_name.chars();
+                    Part::Header(name.to_owned())
+                }
                 Some('%') => Part::Text(b"%".to_vec()),
                 Some(other) => return Err(format!("`%{other}` is not a valid token; {KNOWN}")),
                 None => return Err(format!("`%` at the end: write `%%` for a percent sign; {KNOWN}")),
@@ -99,6 +108,10 @@ impl Format {
                 Part::Offset => write!(out, "{}", record.offset)?,
                 Part::Timestamp => write!(out, "{}", record.timestamp)?,
                 Part::Headers => write_headers(out, record)?,
+                Part::Header(name) => {
+                    let value = record.headers.last(name).and_then(|header| header.value);
+                    out.write_all(value.as_deref().unwrap_or(&self.null))?;
+                }
             }
         }
         Ok(())
@@ -106,7 +119,7 @@ impl Format {
 }
 
 const KNOWN: &str = "valid tokens are %s %S %R (payload, its length, in binary), %k %K (key), %t %p %o %T (topic, \
-     partition, offset, timestamp), %h (headers) and %%";
+     partition, offset, timestamp), %h (headers), %{NAME} (one header) and %%";
 
 /// The length, or −1 for null, like in kcat.
 fn length(bytes: Option<&[u8]>) -> i64 {
@@ -128,6 +141,8 @@ fn write_headers(out: &mut impl Write, record: &ConsumerRecord) -> io::Result<()
 
 #[cfg(test)]
 mod tests {
+    use milena::record::Header;
+
     use super::*;
 
     fn printed(format: &str, null: Option<&str>, record: &ConsumerRecord) -> Vec<u8> {
@@ -165,7 +180,17 @@ mod tests {
     }
 
     #[test]
+    fn named_header_prints_its_last_value_or_null() {
+        let mut record = record(None, None);
+        let headers = [("reason", "first"), ("100%", "full"), ("reason", "last"), ("empty", "")];
+        record.headers = record.headers.with(&headers.map(|(name, value)| Header::new(name, value)));
+        assert_eq!(printed("{%{reason}|%{100%}|%{absent}}", None, &record), b"{last|full|}");
+        assert_eq!(printed("%{empty}|%{absent}", Some("NULL"), &record), b"|NULL");
+    }
+
+    #[test]
     fn format_error_names_the_invalid_token() {
+        assert!(Format::parse("%{reason", None).unwrap_err().starts_with("`%{` is not closed"));
         assert!(Format::parse("%z", None).unwrap_err().starts_with("`%z` is not a valid token"));
         assert!(Format::parse("100%", None).unwrap_err().starts_with("`%` at the end"));
         assert!(Format::parse(r"%s\x", None).is_err());
