@@ -1,6 +1,11 @@
 //! The schema registry that a command uses.
 
+use std::time::Duration;
+
+use anyhow::Context as _;
+use milena_control::{ControlClient, ControlPort};
 use milena_schemas::{ErrorKind, SchemaRegistry};
+use tokio::time::timeout;
 
 use crate::args::schemas::RegistryUrl;
 use crate::args::{Global, Properties};
@@ -9,12 +14,21 @@ use crate::usage_error;
 
 pub(crate) const AUTO_REGISTER: &str = "auto.register.schemas";
 const URL: &str = "schema.registry.url";
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of the registry's client: those of `-F`, then those of `-X`, then `--schema-registry`.
 pub(crate) struct RegistrySettings {
     settings: Vec<Property>,
-    /// Whether the command line has the URL, and not only the file.
-    pub(crate) is_explicit: bool,
+    pub(crate) origin: UrlOrigin,
+}
+
+/// Where the URL of the registry comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UrlOrigin {
+    None,
+    CommandLine,
+    File,
+    Embedded,
 }
 
 impl RegistrySettings {
@@ -22,8 +36,37 @@ impl RegistrySettings {
         let mut given: Vec<_> =
             properties.properties.iter().filter(|setting| setting.is_for_registry()).cloned().collect();
         given.extend(url.schema_registry.as_deref().map(|url| Property::new(URL, url)));
-        let is_explicit = given.iter().any(|setting| setting.key == URL);
-        Self { settings: global.settings.of_registry().cloned().chain(given).collect(), is_explicit }
+        let origin = if given.iter().any(|setting| setting.key == URL) {
+            UrlOrigin::CommandLine
+        } else if global.settings.of_registry().any(|setting| setting.key == URL) {
+            UrlOrigin::File
+        } else {
+            UrlOrigin::None
+        };
+        Self { settings: global.settings.of_registry().cloned().chain(given).collect(), origin }
+    }
+
+    /// Uses the registry of a `milena broker --schema-registry` that runs on the data directory, unless the user has named a cluster
+    /// or a registry.
+    ///
+    /// # Errors
+    /// The cluster does not respond. Assuming that it has no registry could make `produce` write records without their schema.
+    pub(crate) async fn or_embedded(mut self, global: &Global) -> anyhow::Result<Self> {
+        if self.origin != UrlOrigin::None || global.bootstrap().is_some() {
+            return Ok(self);
+        }
+        let Ok(port) = ControlPort::find(&global.data) else { return Ok(self) };
+        let connected = timeout(CONTROL_TIMEOUT, ControlClient::connect(&port)).await.with_context(|| {
+            format!("cannot ask the cluster on {} for its schema registry", global.data.display())
+        })?;
+        // The connection fails if a killed cluster has left its file behind.
+        if let Ok(control) = connected
+            && let Some(url) = control.schema_registry_url()
+        {
+            self.settings.push(Property::new(URL, url));
+            self.origin = UrlOrigin::Embedded;
+        }
+        Ok(self)
     }
 
     pub(crate) fn with(mut self, key: &str, value: &str) -> Self {

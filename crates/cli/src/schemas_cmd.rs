@@ -24,7 +24,8 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 
 pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Result<Outcome> {
     let common = command.common();
-    let registry = RegistrySettings::new(global, &common.admin.properties, &common.url);
+    let registry =
+        RegistrySettings::new(global, &common.admin.properties, &common.url).or_embedded(global).await?;
     // `register` also registers the imports, whatever the file says for producers.
     let registry = registry.with(AUTO_REGISTER, "true").client()?;
     let registry = registry.ok_or_else(|| {

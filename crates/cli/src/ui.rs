@@ -13,8 +13,7 @@ use anyhow::Context as _;
 use milena::properties::ClientKind;
 use milena_broker::EmbeddedCluster;
 use milena_broker::config::FsyncPolicy;
-use milena_control::{ControlClient, ControlPort};
-use milena_schemas::SchemaRegistry;
+use milena_control::ControlPort;
 use milena_ui::{AccessConfig, ClusterConfig, ControlAccess, UiServer};
 
 use crate::args::{Global, UiArgs};
@@ -27,7 +26,6 @@ use crate::signals::Stop;
 use crate::{Outcome, data_dir, incident, os, say, usage_error};
 
 const KAFKA_PORT: u16 = 9092;
-const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 /// With --brokers, a lagging replica leaves the ISR and a preferred leader is restored after this time. Kafka's defaults are too long for a
 /// chart that shows one minute.
 const REACTION_TIME: Duration = Duration::from_secs(5);
@@ -55,13 +53,14 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     if is_secured && !server.link().contains("?token=") {
         say("each user of this machine can use the page with your login, because of --no-token");
     }
-    let schema_registry = RegistrySettings::new(global, &args.properties, &args.registry).client()?;
+    let mut registry = RegistrySettings::new(global, &args.properties, &args.registry);
+    if args.brokers.is_none() {
+        registry = registry.or_embedded(global).await?;
+    }
+    let schema_registry = registry.client()?;
     let Some(brokers) = args.brokers else {
         return Cluster::with(global, async |cluster| {
-            let mut config = ClusterConfig { schema_registry, ..existing(global, args, cluster) };
-            if config.schema_registry.is_none() && args.registry.schema_registry.is_none() {
-                config.schema_registry = embedded_registry(&config).await;
-            }
+            let config = ClusterConfig { schema_registry, ..existing(global, args, cluster) };
             serve(server, config, args, &stop).await
         })
         .await;
@@ -136,13 +135,6 @@ fn clients(bootstrap: &str, file: &SettingsFile, args: &UiArgs) -> ClusterConfig
         producer_settings: settings(ClientKind::Producer),
         ..ClusterConfig::default()
     }
-}
-
-/// Returns the registry of a running `milena broker --schema-registry`.
-async fn embedded_registry(config: &ClusterConfig) -> Option<SchemaRegistry> {
-    let port = ControlPort::find(&config.control.as_ref()?.dir).ok()?;
-    let control = tokio::time::timeout(CONTROL_TIMEOUT, ControlClient::connect(&port)).await.ok()?.ok()?;
-    SchemaRegistry::new(control.schema_registry_url()?).ok()
 }
 
 fn control_access(dir: &Path) -> Option<ControlAccess> {

@@ -16,7 +16,8 @@ Exit codes: 0 compatible; 1 incompatible or invalid; 2 invalid command line; 3 `
 
 #[derive(Debug, Args)]
 pub(crate) struct RegistryUrl {
-    /// The URL of the schema registry, or '' for none. Its login and TLS settings come from -X or -F [default: schema.registry.url]
+    /// The URL of the schema registry, or '' for none. Its login and TLS settings come from -X or -F [default: schema.registry.url, or the
+    /// registry of the embedded cluster]
     #[arg(long, value_name = "URL", help_heading = "Schemas")]
     pub(crate) schema_registry: Option<String>,
 }

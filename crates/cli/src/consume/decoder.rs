@@ -42,8 +42,8 @@ struct PartDecoder {
 }
 
 impl RecordDecoder {
-    /// Returns `None` if the command has nothing to decode. Sends no request.
-    pub(super) fn new(
+    /// Returns `None` if the command has nothing to decode. Sends no request to the registry.
+    pub(super) async fn new(
         global: &Global,
         args: &ConsumeArgs,
         format: Option<&Format>,
@@ -52,7 +52,10 @@ impl RecordDecoder {
         if schemas.is_all_raw() {
             return Ok(None);
         }
-        let registry = RegistrySettings::new(global, &args.properties, &schemas.url).client()?;
+        let registry = RegistrySettings::new(global, &args.properties, &schemas.url)
+            .or_embedded(global)
+            .await?
+            .client()?;
         let mut parts = Vec::new();
         for part in [Part::Key, Part::Value].into_iter().filter(|part| !schemas.is_raw(*part)) {
             let name = of_part(part, "key", "value");

@@ -55,7 +55,7 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         }
         Some(_) => {}
     }
-    let mut decoder = RecordDecoder::new(global, args, format.as_ref())?;
+    let mut decoder = RecordDecoder::new(global, args, format.as_ref()).await?;
     if let Some(reason) = Cluster::without_data(global) {
         bail!(
             "there is no topic {}: {reason}",

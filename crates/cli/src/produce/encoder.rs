@@ -7,7 +7,7 @@ use milena_schemas::{ErrorKind, ParsedSchema, Part, SchemaRegistry, Version};
 use crate::args::schemas::of_part;
 use crate::args::{Global, ProduceArgs};
 use crate::input::{LineError, LineFormat, LineRecord, invisible_cause};
-use crate::registry::{AUTO_REGISTER, RegistrySettings, has_subject};
+use crate::registry::{AUTO_REGISTER, RegistrySettings, UrlOrigin, has_subject};
 use crate::{say, usage_error};
 
 /// A part without an encoder is sent unchanged.
@@ -25,7 +25,8 @@ type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 impl RecordEncoder {
     /// Gets the schemas. The command sends no request to the registry after this.
     pub(super) async fn new(global: &Global, args: &ProduceArgs) -> anyhow::Result<Self> {
-        let settings = RegistrySettings::new(global, &args.properties, &args.schemas.url);
+        let settings =
+            RegistrySettings::new(global, &args.properties, &args.schemas.url).or_embedded(global).await?;
         let registry = if args.schemas.is_all_raw() { None } else { settings.client()? };
         let value = encoder(args, &settings, registry.as_ref(), Part::Value).await?;
         let key = encoder(args, &settings, registry.as_ref(), Part::Key).await?;
@@ -118,8 +119,8 @@ async fn encoder(
             version.unwrap_or_default()
         }
         None if has_subject(registry, &subject).await? => Version::Latest,
-        None if part == Part::Key => return Ok(None),
-        None if settings.is_explicit => {
+        None if part == Part::Key || settings.origin == UrlOrigin::Embedded => return Ok(None),
+        None if settings.origin == UrlOrigin::CommandLine => {
             bail!(
                 "the registry has no subject {subject}: add --schema FILE to register it, --subject to name another, or --raw=value"
             )

@@ -375,3 +375,21 @@ fn schemas_15_imports_are_found_in_the_include_paths() {
     assert!(error.contains("`money/price.proto`: not found in the include paths `.`, `shop/v1`"), "{error}");
     registry.ok("schemas register cart shop/v1/cart.proto -I . -I vendor");
 }
+
+#[test]
+fn commands_find_the_registry_of_their_data_directory() {
+    let sandbox = with_schema_files();
+    let mut broker = sandbox.start(&words("broker --port 0 --schema-registry 0"));
+    let mut lines = broker.lines();
+    let (bootstrap, _url) = (lines.next().unwrap(), lines.next().unwrap());
+    sandbox.run_with(&words("produce t --schema order.avsc"), "{\"n\":1}\n").ok();
+    assert!(sandbox.ok(&words("schemas list")).contains("t-value"));
+    assert_eq!(sandbox.ok(&words("consume t -e")), "{\"n\":1}\n");
+
+    sandbox.run_with(&words("produce plain"), "text\n").ok();
+    assert_eq!(sandbox.ok(&words("consume plain -e")), "text\n");
+
+    for [option, value] in [["--schema-registry", ""], ["-b", bootstrap.as_str()]] {
+        assert_eq!(sandbox.ok(&["consume", "t", "-e", option, value]), "\0\0\0\0\x01\x02\n", "{option}");
+    }
+}
