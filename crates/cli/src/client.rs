@@ -39,7 +39,12 @@ impl<'a> ClientSettings<'a> {
             cluster.settings().of(kind).chain(overrides.iter().filter(|setting| !setting.is_for_registry()));
         let mut all = vec![("bootstrap.servers", cluster.bootstrap())];
         all.extend(defaults);
-        all.extend(given.map(|setting| (setting.key.as_str(), setting.value.as_str())));
+        for Property { key, value, .. } in given {
+            if key == MAX_BLOCK || key == API_TIMEOUT {
+                cluster.early_exit.disable();
+            }
+            all.push((key, value));
+        }
         Self(all)
     }
 

@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::args::Global;
+use crate::early_exit::EarlyExit;
 use crate::settings::SettingsFile;
 use crate::{data_dir, say};
 
@@ -32,6 +33,7 @@ pub(crate) struct Cluster {
     own: OwnBroker,
     /// The task that takes the broker over when the other command ends.
     successor: Option<JoinHandle<()>>,
+    pub(crate) early_exit: Arc<EarlyExit>,
 }
 
 type OwnBroker = Arc<Mutex<Option<Box<Broker>>>>;
@@ -57,6 +59,7 @@ impl Cluster {
                 origin: Origin::Remote,
                 own: OwnBroker::default(),
                 successor: None,
+                early_exit: Arc::default(),
             }),
             None => Self::embedded(&global.data, settings).await,
         }
@@ -71,7 +74,7 @@ impl Cluster {
         command: impl AsyncFnOnce(&Self) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let cluster = Self::connect(global).await?;
-        let outcome = Box::pin(command(&cluster)).await;
+        let outcome = cluster.early_exit.run(Box::pin(command(&cluster))).await;
         let closed = cluster.close().await;
         outcome.and_then(|outcome| closed.map(|()| outcome))
     }
@@ -106,12 +109,20 @@ impl Cluster {
                 origin: Origin::Started { dir: dir.to_owned() },
                 own: Arc::new(Mutex::new(Some(broker))),
                 successor: None,
+                early_exit: Arc::default(),
             },
             StartedOrJoined::Joined(RunningBroker { pid, .. }) => {
                 let own = OwnBroker::default();
                 let take_over = take_over(dir.to_owned(), bootstrap.clone(), Arc::clone(&own));
                 let origin = Origin::Joined { dir: dir.to_owned(), pid };
-                Self { bootstrap, settings, origin, own, successor: Some(tokio::spawn(take_over)) }
+                Self {
+                    bootstrap,
+                    settings,
+                    origin,
+                    own,
+                    successor: Some(tokio::spawn(take_over)),
+                    early_exit: Arc::default(),
+                }
             }
         })
     }
@@ -119,6 +130,11 @@ impl Cluster {
     /// Whether the broker was started for this command.
     pub(crate) fn is_started(&self) -> bool {
         matches!(self.origin, Origin::Started { .. })
+    }
+
+    /// Whether the user has named the cluster with `-b` or `-F`.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.origin == Origin::Remote
     }
 
     /// The bootstrap list.

@@ -18,6 +18,7 @@ mod consume;
 mod control;
 mod data_dir;
 mod doctor;
+mod early_exit;
 mod groups;
 mod html_report;
 mod incident;

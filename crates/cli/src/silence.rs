@@ -1,5 +1,6 @@
 //! Prints a message if no broker responds or a topic is missing, so that the user knows why nothing happens.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use milena::ErrorCode;
@@ -24,11 +25,14 @@ pub(crate) struct Limit {
 }
 
 /// Prints a line if no broker has responded after [`SILENCE`]. Runs in its own task.
+///
+/// If nothing listens at the addresses of a remote cluster, a command with a `limit` ends instead.
 pub(crate) fn report_silence(cluster: &Cluster, metadata: MetadataWatch, limit: Option<Limit>) {
     // Not needed for an embedded broker that this command has started, or if the command will report its own error soon.
     if cluster.is_started() || limit.is_some_and(|limit| limit.time <= SILENCE) {
         return;
     }
+    let (is_remote, early_exit) = (cluster.is_remote(), Arc::clone(&cluster.early_exit));
     tokio::spawn(async move {
         sleep(SILENCE).await;
         let view = metadata.view();
@@ -41,7 +45,17 @@ pub(crate) fn report_silence(cluster: &Cluster, metadata: MetadataWatch, limit: 
             let failure = view.connection_failures.get(&*address).map(ToString::to_string);
             failure.unwrap_or_else(|| format!("{address}: no response"))
         });
-        say(&format!("{}; {SEE_DOCTOR}", message(&failures.collect::<Vec<_>>(), limit)));
+        let failures: Vec<_> = failures.collect();
+        if let Some(Limit { setting, .. }) = limit
+            && is_remote
+            && early_exit.applies_to(&view).await
+            && metadata.view().version == 0
+        {
+            let failures = failures.join("; ");
+            early_exit.trigger(format!("no broker can be reached ({failures}); to wait for a cluster that is starting, add -X {setting}=60000"));
+        } else {
+            say(&format!("{}; {SEE_DOCTOR}", message(&failures, limit)));
+        }
     });
 }
 

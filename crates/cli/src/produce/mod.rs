@@ -40,7 +40,8 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
         say("one record per line; Ctrl-D ends the input");
     }
     let started = Instant::now();
-    let outcome = send(&cluster, args, encoder, source, input_end, stop).await;
+    let outcome =
+        cluster.early_exit.run(Box::pin(send(&cluster, args, encoder, source, input_end, stop))).await;
     let took = started.elapsed();
     let to = format!("topic {} on {cluster}", args.topic());
     let closed = cluster.close().await;

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use rustix::process::Signal;
 
-use crate::support::Sandbox;
+use crate::support::{Finished, Sandbox, words};
 
 #[test]
 fn files_that_cannot_be_read() {
@@ -104,6 +104,47 @@ fn silent_brokers_are_named_while_the_command_waits() {
         assert!(output.contains("`milena doctor`"), "{output}");
         running.signal(Signal::INT);
         running.finish();
+    }
+}
+
+#[test]
+fn refused_connection_ends_a_command_before_its_timeout() {
+    let sandbox = Sandbox::new();
+    let (_socket, address) = refusing_port();
+    let commands = [
+        "produce t",
+        "produce t -X transactional.id=a",
+        "consume t",
+        "consume t -g g -e",
+        "topics list",
+        "metadata",
+    ];
+    let running = commands.map(|line| sandbox.start(&words(&format!("{line} -b {address}"))));
+    for mut running in running {
+        let _open_input = running.stdin();
+        let Finished { status, stderr, .. } = running.finish();
+        assert_eq!(status.code(), Some(1), "{stderr}");
+        for part in [address.as_str(), "refused", "to wait for a cluster that is starting", "`milena doctor`"]
+        {
+            assert!(stderr.contains(part), "{stderr}");
+        }
+    }
+}
+
+#[test]
+fn refused_connection_is_retried_with_an_explicit_timeout_or_without_any() {
+    let sandbox = Sandbox::new();
+    let (_socket, address) = refusing_port();
+    let commands = [
+        "produce t -X transactional.id=a -X max.block.ms=60000",
+        "topics list -X default.api.timeout.ms=60000",
+        "consume t -g g",
+        "metadata --watch",
+    ];
+    let running = commands.map(|line| sandbox.start(&words(&format!("{line} -b {address}"))));
+    for mut running in running {
+        let notice = running.first_error();
+        assert!(notice.starts_with("milena: no broker has answered yet ("), "{notice}");
     }
 }
 
