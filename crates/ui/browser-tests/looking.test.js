@@ -133,7 +133,7 @@ test('ui_07_copied_url_shows_the_same_view', async () => {
   const page = await open(ui, 'topics/quakes?q=CA&case=true');
   await button(statusOf(page), 'Search further back').click();
   await button(page, 'Columns').click();
-  await field(page, 'Fields of JSON values').fill('mag, place');
+  await field(page, 'JSON fields and headers').fill('mag, place');
   await button(page, 'Show').click();
   await expectText(page.locator('th'), /place/);
   await rowsOf(page, 'Records').nth(2).click();

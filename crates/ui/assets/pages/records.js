@@ -209,7 +209,7 @@ function RecordRow({ record, fields, subjects }) {
   const cell = (field, index) => {
     const text = record.cols?.[index]?.replace(/^"|"$/g, '');
     const isSearched = text && q.split(' ').some((term) => term.split(/[:<>=]/)[0] === field);
-    return html`<td class="name">${isSearched ? html`<mark>${text}</mark>` : text}</td>`;
+    return html`<td class="name ${field.startsWith('header.') ? 'wide' : ''}" title=${text}>${isSearched ? html`<mark>${text}</mark>` : text}</td>`;
   };
   return html`
     <tr>
@@ -228,7 +228,7 @@ function ColumnsForm({ cols }) {
   const apply = () => adjust({ cols: values.cols.split(',').map((name) => name.trim()).filter(Boolean).slice(0, 12).join(',') });
   return html`
     <${DialogForm} action="Show" onSubmit=${apply}>
-      <${Field} label="Fields of JSON values" hint="up to 12, with commas" class="mono" placeholder="mag, customer.id, key.id" ...${field('cols')} />
+      <${Field} label="JSON fields and headers" hint="up to 12, with commas" class="mono" placeholder="mag, customer.id, key.id, header.trace-id" ...${field('cols')} />
     <//>`;
 }
 

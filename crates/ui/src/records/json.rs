@@ -51,23 +51,28 @@ pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limi
     object
 }
 
-/// Returns a line of a list. `columns` are paths of fields, separated by commas. They are read before the value is cut.
+/// Returns a line of a list. `columns` are paths of fields or `header.NAME`, separated by commas. They are read before the value is cut.
 pub(super) fn row_line(record: &ConsumerRecord, decoder: &RecordDecoder, columns: &str) -> String {
     let mut object = record_json(record, decoder, ROW_BYTES);
     if !columns.is_empty() {
-        let cells = columns.split(',').take(MAX_COLUMNS).map(|path| {
-            let mut first: Option<&str> = None;
-            decoder.content(record).visit_fields(
-                FieldPath { text: path, ignores_case: false },
-                &mut |json| {
-                    first = first.or(Some(json));
-                },
-            );
-            first.map(|json| &json[..json.floor_char_boundary(CELL_BYTES)])
-        });
+        let cells = columns.split(',').take(MAX_COLUMNS).map(|column| cell(record, decoder, column));
         object["cols"] = cells.collect();
     }
     format!("{object}\n")
+}
+
+/// Returns the start of the first field with this path, or of the last header with this name. Text is in quotes.
+fn cell(record: &ConsumerRecord, decoder: &RecordDecoder, column: &str) -> Option<String> {
+    // Values often have a field called `header`, which is shown if the record has no such header.
+    if let Some(header) = column.strip_prefix("header.").and_then(|name| record.headers.last(name)) {
+        let value = header.value?;
+        return Some(format!(r#""{}""#, String::from_utf8_lossy(&value[..value.len().min(CELL_BYTES)])));
+    }
+    let mut first: Option<&str> = None;
+    decoder.content(record).visit_fields(FieldPath { text: column, ignores_case: false }, &mut |json| {
+        first = first.or(Some(json));
+    });
+    first.map(|json| json[..json.floor_char_boundary(CELL_BYTES)].to_owned())
 }
 
 /// Adds the JSON of a part with a schema, or why it has none. The raw bytes stay beside it.
