@@ -9,7 +9,8 @@ const ledBy = (page, broker) => page.locator(`.chart rect.solid.b${broker}:not([
 const blackHole = shared(async () => {
   const ui = await breakable();
   await eventually(() => api(ui, 'topics', { name: `a-${Date.now()}`, partitions: 1, replicas: 1 }));
-  const page = await open(ui, 'faults');
+  const page = await open(ui, '');
+  await page.getByRole('link', { name: 'Faults', exact: true }).click();
   await expectText(page.locator('.say'), /All brokers serve/);
   await expectText(rowsOf(page, 'Clients'), /milena-probe.* m?s/);
   // On a busy machine, sessions can end without a fault. The leaders then return, and the next try finds them.

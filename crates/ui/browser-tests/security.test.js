@@ -109,7 +109,8 @@ test('ui_30_remote_cluster_is_read_only', async () => {
   const page = await open(ui, 'topics/quakes');
   assert.ok(await button(page, 'Produce').isDisabled());
   assert.match(await button(page, 'Produce').getAttribute('title'), /--allow-writes/);
-  await page.getByRole('link', { name: 'Faults' }).click();
+  await expectText(page.locator('.top nav a'), /^Cluster\nTopics\nGroups\nIncident$/);
+  await open(ui, 'faults');
   await expectText(page.locator('.empty'), /Only an embedded cluster/);
 });
 

@@ -1,7 +1,7 @@
 // What all pages have: the bar at the top, and the notice that no broker answers.
 
 import { html, useState } from '../vendor/preact.js';
-import { api, get, now, useAction, useApi } from '../lib/api.js';
+import { about, api, get, now, useAction, useApi } from '../lib/api.js';
 import { ago, span, zoneName } from '../lib/format.js';
 import { KEYS, showsKeys } from '../lib/keys.js';
 import { lacksToken, useLive } from '../lib/live.js';
@@ -10,7 +10,7 @@ import { theme, useTicks, zone } from '../lib/store.js';
 import { Table } from './common.js';
 import { Dialog } from './forms.js';
 
-const PAGES = { '': 'Cluster', topics: 'Topics', groups: 'Groups', faults: 'Faults', incident: 'Incident' };
+const PAGES = { '': 'Cluster', topics: 'Topics', groups: 'Groups', ...(about.fault_options && { faults: 'Faults' }), incident: 'Incident' };
 
 function toggleTheme() {
   const isDark = theme.value === 'system' ? matchMedia('(prefers-color-scheme: dark)').matches : theme.value === 'dark';
