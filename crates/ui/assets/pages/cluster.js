@@ -35,8 +35,8 @@ export function ClusterPage() {
         ${cluster.topics.length ? topicMaps(cluster) : html`<${NoTopics} />`}
         <${Command} line=${milena(['metadata', '--watch'])} />
       <//>
-      <${Card} title="Lately" note=${html`<span class="muted">as noticed by this page, ${zoneName()}</span>`}>
-        <${EventLog} label="Lately" events=${cluster.changes.map(([at, text]) => [clockSeconds(at), text])} />
+      <${Card} title="Recent changes" note=${html`<span class="muted">as noticed by this page, ${zoneName()}</span>`}>
+        <${EventLog} label="Recent changes" events=${cluster.changes.map(([at, text]) => [clockSeconds(at), text])} />
       <//>
     </div>`;
 }

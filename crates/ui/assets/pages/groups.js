@@ -176,7 +176,7 @@ function MoveForm({ group: { name, topics, members } }) {
       ${(to === 'offset' || to === 'shift') && html`<${Field} label=${to === 'offset' ? 'Offset' : 'Records, negative for back'} type="number" ...${field('number')} />`}
       <${ErrorText} error=${error} />
       ${rows && html`
-        <${Table} label="Preview" kind="card" columns=${['Partition', '#Now', '#Then', 'Effect']}>
+        <${Table} label="Preview" kind="card" columns=${['Partition', '#Current offset', '#New offset', 'Effect']}>
           ${rows.slice(0, PREVIEW_ROWS).map((row) => html`
             <tr>
               <td class="name">${row.topic}-${row.partition}</td>

@@ -48,7 +48,7 @@ export function TopicsPage() {
       <${LoadState} of=${loaded} />
       ${list?.total === 0 && (filter || problems ? html`<${Empty} title=${filter ? 'No topic matches' : 'No topic has a problem'} />` : html`<${NoTopics} />`)}
       ${list && list.total > 0 && html`
-        <${Table} key=${selection} label="Topics" kind="topic-list" columns=${[...columns, 'In, last hour', '#Now', 'Kept', '#Largest lag']} onScroll=${onScroll}>
+        <${Table} key=${selection} label="Topics" kind="topic-list" columns=${[...columns, 'In, last hour', '#Rate', 'Retention', '#Largest lag']} onScroll=${onScroll}>
           ${spacer('above', list.after)}
           ${list.rows.map((topic) => html`<${TopicRow} key=${topic.name} topic=${topic} />`)}
           ${spacer('below', list.total - list.after - list.rows.length)}
