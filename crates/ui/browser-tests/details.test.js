@@ -408,3 +408,22 @@ test('ui_40_header_is_shown_as_a_column', async () => {
   const page = await open(ui, 'topics/letters?from=oldest&cols=header.error.message');
   await expectText(rowsOf(page, 'Records').locator('td:nth-child(5)'), /^no "price"\n\nfield$/);
 });
+
+/** Opens the groups with one row for each of these changes to `billing`. */
+async function openGroups(changes) {
+  const ui = await quakes();
+  const billing = await eventually(() => api(ui, 'groups/billing'));
+  const list = { ...(await api(ui, 'groups')), total: changes.length, rows: changes.map((change) => ({ ...billing, ...change })) };
+  const page = await open(ui, 'topics');
+  await page.route(/api\/groups(\?|$)/, (route) => route.fulfill({ json: list }));
+  await visit(page, 'groups/billing');
+  await expectCount(rowsOf(page, 'Groups'), changes.length);
+  return page;
+}
+
+test('ui_41_stuck_group_is_red_and_empty_group_has_no_colour', async () => {
+  const page = await openGroups([{ name: 'blocked', state: 'Stable', members: 1, stuck_since: 1 }, {}]);
+  await expectText(page.locator('.head .bad'), /blocked is stuck/);
+  await expectText(rowsOf(page, 'Groups').first().locator('td.bad'), /^stuck 1,707$/);
+  await expectCount(rowsOf(page, 'Groups').last().locator('.warn, .bad'), 0);
+});

@@ -3,6 +3,7 @@
 //! Each field has its own submodule. The request handlers of the pages are in other modules, and share data only through `App`.
 
 pub(crate) mod cluster;
+mod commit_progress;
 pub(crate) mod diagnosis;
 pub(crate) mod groups;
 mod health;

@@ -13,6 +13,12 @@ const COMPACT = new Intl.NumberFormat('en', { notation: 'compact', maximumFracti
 const TARGETS = { earliest: 'The oldest record', latest: 'The end', time: 'A time', offset: 'An offset', shift: 'Forward or back by a number' };
 const PREVIEW_ROWS = 200;
 
+/** @param {Group} group */
+function lagColour(group) {
+  if (group.stuck_since) return 'bad';
+  return group.growing_since ? 'warn' : '';
+}
+
 /** @returns {Loaded<GroupList>} */
 export const useGroups = (selection) => useApi(api(['groups'], { ...selection, after: route.use().query.after }), { version: useLive('groups') });
 
@@ -40,9 +46,10 @@ export function GroupsPage({ name }) {
 /** @param {GroupList} list */
 function summary({ rows, total, omitted, after }) {
   const worst = rows.find((group) => group.growing_since) ?? rows.toSorted((a, b) => (b.lag ?? -1) - (a.lag ?? -1))[0];
-  const [beyond, unknown, overtaken] = ['beyond_end', 'unknown', 'deleted_unread'].map((figure) => rows.find((group) => group[figure]));
+  const [beyond, stuck, unknown, overtaken] = ['beyond_end', 'stuck_since', 'unknown', 'deleted_unread'].map((figure) => rows.find((group) => group[figure]));
   const count = `${counted(total, 'group')}.${omitted ? ` ${int(omitted)} more are not watched.` : ''}`;
   if (beyond) return html`<b class="bad">${beyond.name} has committed beyond the end</b> of ${counted(beyond.beyond_end, 'partition')}, and can miss records. ${count}`;
+  if (stuck?.stuck_since) return html`<b class="bad">${stuck.name} is stuck:</b> a partition with lag has had no commit since ${clockSeconds(stuck.stuck_since)} ${zoneName()}. ${count}`;
   if (overtaken) return html`<b class="warn">${overtaken.name} has missed ${counted(overtaken.deleted_unread, 'record')}:</b> they were deleted unread. ${count}`;
   if (!worst?.lag && unknown) return `${count} ${unknown.name} has no commit or no end offset in ${counted(unknown.unknown, 'partition')}.`;
   if (after || worst?.lag == null || rows.some((group) => group.old_since)) return count;
@@ -58,6 +65,7 @@ function lagTags(of) {
   const age = 'old' in of ? of.old && 'old' : of.old_since && `old: ${ago(of.old_since)}`;
   return html`
     ${!!of.beyond_end && html`<span class="tag bad" title="The committed offset is larger than the end offset, so the group can miss records.">beyond the end</span> `}
+    ${of.stuck_since && html`<span class="tag bad" title="The group has members and lag, but the committed offset does not move.">stuck</span> `}
     ${of.deleted_unread > 0 && html`<span class="tag warn">${int(of.deleted_unread)} deleted unread</span> `}
     ${age && html`<span class="tag warn" title="The brokers have not returned the latest offsets.">${age}</span> `}`;
 }
@@ -70,11 +78,11 @@ export function GroupTable({ groups, selected, children }) {
   const row = (group) => html`
     <tr key=${group.name}>
       <td class="name"><a data-row href=${path(['groups', group.name], { filter, after })} aria-current=${group.name === selected || null}><b>${group.name}</b></a>${group.type === 'share' && html`<span class="muted"> share group</span>`}</td>
-      <td class=${group.state === 'Stable' ? 'muted' : 'warn'}>${group.state}</td>
+      <td class=${['Stable', 'Empty'].includes(group.state) ? 'muted' : 'warn'}>${group.state}</td>
       <td class="num">${int(group.members)}</td>
-      <td class="num ${group.growing_since ? 'warn' : ''}">${lagTags(group)}${int(group.lag)}${group.lag !== null && group.unknown + group.beyond_end > 0 && '+'}</td>
+      <td class="num ${lagColour(group)}">${lagTags(group)}${int(group.lag)}${group.lag !== null && group.unknown + group.beyond_end > 0 && '+'}</td>
       <td class="num" title="The age of the first unread record, in the partition with the largest lag">${span(group.behind_ms)}</td>
-      <td><${Spark} values=${group.lags} colour=${group.growing_since ? 'warn' : ''} /></td>
+      <td><${Spark} values=${group.lags} colour=${lagColour(group)} /></td>
     </tr>`;
   return html`
     <${Card}>

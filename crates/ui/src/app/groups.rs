@@ -9,6 +9,7 @@ use milena::admin::{GroupDescription, LagSummary, PartitionLag};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::commit_progress::CommitProgress;
 use super::topic_stats::History;
 use crate::http::Paging;
 
@@ -43,6 +44,7 @@ pub(crate) struct WatchedGroup {
     /// The partitions whose end offset is from an earlier poll.
     pub(crate) old_ends: BTreeSet<TopicPartition>,
     pub(crate) history: History,
+    pub(crate) progress: CommitProgress,
     pub(crate) first_unread: Option<FirstUnread>,
 }
 
@@ -84,6 +86,13 @@ impl WatchedGroup {
         })
     }
 
+    /// Returns since when the group has been stuck in any partition, of one topic or of all.
+    fn stuck_since(&self, topic: Option<&str>) -> Option<i64> {
+        let ids = self.partitions.iter().map(|(id, _)| id);
+        let of_topic = ids.filter(|id| topic.is_none_or(|topic| *id.topic == *topic));
+        of_topic.filter_map(|id| self.progress.stuck_since(id, self.updated_at)).min()
+    }
+
     fn behind_ms(&self) -> Option<i64> {
         if self.lag(None)? == 0 {
             return Some(0);
@@ -113,6 +122,7 @@ impl WatchedGroup {
             "behind_ms": self.behind_ms(),
             "lags": self.history.spark(),
             "growing_since": self.history.growing_since(),
+            "stuck_since": self.stuck_since(topic),
             "updated_at": self.updated_at,
         })
     }
@@ -130,6 +140,7 @@ impl WatchedGroup {
                 "beyond_end": partition.is_beyond_end(),
                 "deleted_unread": partition.deleted_unread(),
                 "topic_left": partition.is_topic_left,
+                "stuck_since": self.progress.stuck_since(id, self.updated_at),
                 "old": self.old_ends.contains(id),
                 "members": partition.owners.len(),
                 "client_id": owner.map(|member| &member.client_id),
@@ -157,7 +168,7 @@ pub(crate) struct GroupParams {
 }
 
 impl GroupsSnapshot {
-    /// Returns the groups in display order: an exact match of the filter, those with offsets beyond the log end, those whose lag is
+    /// Returns the groups in display order: an exact match of the filter, those with offsets beyond the log end, stuck ones, those whose lag is
     /// growing, and then the rest by lag.
     pub(crate) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
         let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
@@ -171,6 +182,7 @@ impl GroupsSnapshot {
             (
                 group.description.group_id != params.filter,
                 group.summary(topic).partitions_beyond_end == 0,
+                group.stuck_since(topic).is_none(),
                 group.history.growing_since().is_none(),
                 Reverse(group.lag(topic)),
             )

@@ -119,8 +119,8 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
     partitions.sort_by_key(|(_, partition)| {
         (partition.is_topic_left, !partition.is_beyond_end(), Reverse(partition.lag()))
     });
-    let (history, first_unread, old_since) =
-        old.map(|old| (old.history, old.first_unread, old.old_since)).unwrap_or_default();
+    let (history, progress, first_unread, old_since) =
+        old.map(|old| (old.history, old.progress, old.first_unread, old.old_since)).unwrap_or_default();
     let mut group = WatchedGroup {
         description: lag.description,
         partitions,
@@ -128,8 +128,10 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
         old_since: old_since.filter(|_| !old_ends.is_empty()),
         old_ends,
         history,
+        progress,
         first_unread,
     };
+    group.progress.update(&group.partitions, !group.description.members.is_empty(), group.updated_at);
     if let Some(lag) = group.lag(None).filter(|_| group.old_since.is_none()) {
         group.history.push(group.updated_at, lag as f64);
     }
