@@ -427,3 +427,10 @@ test('ui_41_stuck_group_is_red_and_empty_group_has_no_colour', async () => {
   await expectText(rowsOf(page, 'Groups').first().locator('td.bad'), /^stuck 1,707$/);
   await expectCount(rowsOf(page, 'Groups').last().locator('.warn, .bad'), 0);
 });
+
+test('groups_with_long_names_and_tags_fit_into_1400_pixels', async () => {
+  const name = 'com.example.payments.reconciliation.eu_central_1.production';
+  const page = await openGroups([{ name, state: 'CompletingRebalance', lag: 123_456_789, deleted_unread: 1_234_567, stuck_since: 1, lags: [1, 2, 3] }]);
+  await expectCount(rowsOf(page, 'Offsets'), 6);
+  assert.deepEqual(await page.locator('.lags').evaluateAll((tables) => tables.map((table) => table.scrollWidth - table.clientWidth)), [0, 0]);
+});

@@ -33,7 +33,7 @@ export function GroupsPage({ name }) {
   const selected = name ?? first;
   return html`
     <${Head} title="Groups" text=${groups.data && summary(groups.data)}><${FilterInput} label="Filter by name or topic" /><//>
-    <div class="pair">
+    <div class="pair wide-first">
       <${GroupTable} groups=${groups} selected=${selected}>
         <${Empty} title=${filter ? 'No group matches' : 'No groups yet'}>
           ${!filter && html`<p>A group shows up here when a consumer joins it:</p><p><code>${milena(['consume', '-g', 'readers', '-t', 'greetings'])}</code></p>`}
@@ -77,7 +77,7 @@ export function GroupTable({ groups, selected, children }) {
   /** @param {Group} group */
   const row = (group) => html`
     <tr key=${group.name}>
-      <td class="name"><a data-row href=${path(['groups', group.name], { filter, after })} aria-current=${group.name === selected || null}><b>${group.name}</b></a>${group.type === 'share' && html`<span class="muted"> share group</span>`}</td>
+      <td class="wraps"><a data-row href=${path(['groups', group.name], { filter, after })} aria-current=${group.name === selected || null}><b>${group.name}</b></a>${group.type === 'share' && html`<span class="muted"> share group</span>`}</td>
       <td class=${['Stable', 'Empty'].includes(group.state) ? 'muted' : 'warn'}>${group.state}</td>
       <td class="num">${int(group.members)}</td>
       <td class="num ${lagColour(group)}">${lagTags(group)}${int(group.lag)}${group.lag !== null && group.unknown + group.beyond_end > 0 && '+'}</td>
@@ -88,7 +88,7 @@ export function GroupTable({ groups, selected, children }) {
     <${Card}>
       <${LoadState} of=${groups} />
       ${list?.incomplete && html`<p class="pad warn">Groups may be missing or old: ${list.incomplete}</p>`}
-      ${list?.total ? html`<${Table} label="Groups" columns=${['Group', 'State', '#Members', '#Lag', '#Behind', 'Last hour']}>${list.rows.map(row)}<//>` : list && !list.incomplete && !list.omitted_matches.length && children}
+      ${list?.total ? html`<${Table} label="Groups" kind="lags" columns=${['Group', 'State', '#Members', '#Lag', '#Behind', 'Last hour']}>${list.rows.map(row)}<//>` : list && !list.incomplete && !list.omitted_matches.length && children}
       ${list?.omitted_matches.map((name) => html`<p class="pad ruled muted">Not watched: <a data-row href=${path(['groups', name], { filter })}>${name}</a></p>`)}
       ${!!list?.streams_groups && html`<p class="pad ruled muted">Not shown: ${counted(list.streams_groups, 'streams group')}. <code>milena groups list</code> has the names.</p>`}
       <${Pager} list=${list} />
@@ -106,10 +106,10 @@ function GroupCard({ name, tag }) {
     const { topic, partition, committed, end, members, client_id, host } = row;
     return html`
       <tr key="${topic}-${partition}">
-        <td class="name"><a data-row href=${path(['topics', topic], { partition, from: `offset:${committed ?? 0}` })}>${topic}-${partition}</a></td>
+        <td class="wraps"><a data-row href=${path(['topics', topic], { partition, from: `offset:${committed ?? 0}` })}>${topic}-${partition}</a></td>
         ${[committed, end].map((number) => html`<td class="num">${int(number)}</td>`)}
         <td class="num ${row.topic_left ? 'muted' : ''}">${lagTags(row)}${int(row.lag)}</td>
-        <td class="mono muted name">${members > 1 ? counted(members, 'member') : member({ client_id, host })}</td>
+        <td class="mono muted wraps">${members > 1 ? counted(members, 'member') : member({ client_id, host })}</td>
       </tr>`;
   };
   return html`
@@ -118,7 +118,7 @@ function GroupCard({ name, tag }) {
       <${LoadState} of=${loaded} />
       ${group && html`
         ${group.lag !== null && lagChart(name, [...group.history, [now(), group.lag]])}
-        <${Table} label="Offsets" columns=${['Partition', group.type === 'share' ? '#Start' : '#Committed', '#End', '#Lag', 'Member']}>
+        <${Table} label="Offsets" kind="lags" columns=${['Partition', group.type === 'share' ? '#Start' : '#Committed', '#End', '#Lag', 'Member']}>
           ${group.partitions.rows.map(partitionRow)}
           ${group.partitions.total === 0 && html`<tr><td colspan="5" class="muted">No committed offsets.</td></tr>`}
         <//>
