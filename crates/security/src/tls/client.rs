@@ -27,7 +27,7 @@ impl SslSettings {
         let truststore = match self.truststore()? {
             Some(certificates) => TrustStore::new(certificates, &provider),
             None if accepts_any_certificate => TrustStore::new(Vec::new(), &provider),
-            None => TrustStore::of_roots(system_roots()?, &provider),
+            None => TrustStore::new(system_roots()?, &provider),
         };
         if !accepts_any_certificate && !truststore.has_usable_certificate() {
             bail!("all certificates of the trust store are damaged");

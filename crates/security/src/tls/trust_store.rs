@@ -18,7 +18,7 @@ use super::stand_in::StandIn;
 /// Like Java, and unlike rustls alone, it accepts a certificate that is in the store itself (behaviour security_05), and lets only CAs sign.
 #[derive(Debug)]
 pub struct TrustStore {
-    /// The certificates of ssl.truststore.*. Empty with the system's roots.
+    /// The certificates of ssl.truststore.*, or else those of the system.
     certificates: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
@@ -27,15 +27,11 @@ pub struct TrustStore {
 impl TrustStore {
     /// Trusts these certificates, and those that the CAs among them have signed.
     pub fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
-        let cas = certificates.iter().filter(|certificate| can_be_root(certificate)).cloned().collect();
-        Self { certificates, ..Self::of_roots(cas, provider) }
-    }
-
-    /// Trusts only the certificates that these CAs have signed.
-    pub(super) fn of_roots(cas: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(cas);
-        Self { certificates: Vec::new(), roots, algorithms: provider.signature_verification_algorithms }
+        roots.add_parsable_certificates(
+            certificates.iter().filter(|certificate| can_be_root(certificate)).cloned(),
+        );
+        Self { certificates, roots, algorithms: provider.signature_verification_algorithms }
     }
 
     pub(super) fn has_usable_certificate(&self) -> bool {

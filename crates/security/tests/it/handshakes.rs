@@ -157,6 +157,10 @@ fn security_06_truststore_replaces_the_system_roots() {
         Ok("missing") => {
             assert_error(ssl(&[]).client_config(), &format!("in SSL_CERT_FILE={}", path("missing")));
         }
+        Ok("not-a-ca.pem") => {
+            let forger = server(&["forged.pem", "leaf.key"]);
+            assert_error(connect(&client_in(2100, &ssl(&[])), "localhost", &forger), "no trusted CA");
+        }
         Ok(_) => {
             connect(&client_in(2100, &ssl(&[])), "localhost", &server(CHAIN)).unwrap();
             assert_error(
@@ -165,9 +169,12 @@ fn security_06_truststore_replaces_the_system_roots() {
             );
         }
         Err(_) => {
-            for (variable, roots) in
-                [("SSL_CERT_FILE", "ca.pem"), ("SSL_CERT_DIR", "."), ("SSL_CERT_FILE", "missing")]
-            {
+            for (variable, roots) in [
+                ("SSL_CERT_FILE", "ca.pem"),
+                ("SSL_CERT_DIR", "."),
+                ("SSL_CERT_FILE", "missing"),
+                ("SSL_CERT_FILE", "not-a-ca.pem"),
+            ] {
                 let mut child = Command::new(std::env::current_exe().unwrap());
                 child.arg(NAME).env_remove("SSL_CERT_FILE").env_remove("SSL_CERT_DIR");
                 let output =
