@@ -83,10 +83,10 @@ impl TrustStore {
             let chain = RefusedChain { role, own: fields, intermediates, roots, algorithms: self.algorithms };
             return Err(chain.explain(&error));
         }
-        // webpki ignores keyUsage. Java checks it, and this check is all that prevents the key of a real CA from being used in a handshake.
-        if fields.is_ca() == Some(true) && !fields.can_sign_handshakes() {
+        // webpki ignores keyUsage. Java checks it, so that the key of a CA, or one that is meant only for encryption, cannot log in.
+        if !fields.can_sign_handshakes() {
             return Err(refusal(
-                "it belongs to a CA, and its keyUsage lacks digitalSignature: use a certificate that this CA has issued",
+                "its keyUsage lacks digitalSignature: use a certificate that was issued for TLS",
             ));
         }
         Ok(())

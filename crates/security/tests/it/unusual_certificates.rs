@@ -104,6 +104,13 @@ fn security_58_constraints_hold_for_version_1_and_ca_true() {
 }
 
 #[test]
+fn security_58_certificate_that_is_only_for_encryption_cannot_log_in() {
+    let chain = chain("only-for-encryption");
+    let error = verify(vec![chain[1].clone()], &chain[..1], 2100).unwrap_err();
+    assert!(format!("{error:?}").contains("its keyUsage lacks digitalSignature"), "{error:?}");
+}
+
+#[test]
 fn security_58_peer_with_ca_true_cannot_sign_without_key_cert_sign() {
     let chain = chain("of-no-signer");
     let (user, root) = (&chain[1], &chain[2]);

@@ -65,6 +65,8 @@ issue version-1-too-deep p256 admin too-deep ""
 issue version-1-of-user p256 admin user ""
 issue of-no-signer p256 admin no-signer $HOST
 cat ca/root.pem >>of-no-signer.pem
+issue only-for-encryption p256 leaf root "$HOST+keyUsage=critical,keyEncipherment"
+cat ca/root.pem >>only-for-encryption.pem
 issue version-1-of-expired-ca p256 admin short-lived ""
 issue sha1 p256 leaf root $HOST -sha1
 issue long-salt p256 leaf pss-ca $HOST "-sigopt rsa_pss_saltlen:max"
