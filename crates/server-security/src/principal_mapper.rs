@@ -33,9 +33,10 @@ pub fn subject_of(certificate: &[u8]) -> Result<String, SecurityError> {
 }
 
 fn format_attribute(attribute: &NameAttribute<'_>) -> String {
-    let oid = attribute.oid.to_string();
+    // An identifier with padding prints like the real one, so the bytes must be compared.
+    let oid = attribute.oid;
     let (Some((_, keyword)), Some(text)) =
-        (KEYWORDS.iter().find(|(known, _)| *known == oid), attribute.text())
+        (KEYWORDS.iter().find(|(known, _)| known.parse() == Ok(oid)), attribute.text())
     else {
         let value = attribute.value.to_der().unwrap_or_default();
         let digits: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -236,6 +237,25 @@ mod tests {
                 written
             );
         }
+    }
+
+    #[test]
+    fn security_41_type_of_an_ascii_string_does_not_change_the_principal() {
+        use der::Tag::{Ia5String, PrintableString, TeletexString, Utf8String};
+        let oid = KEYWORDS[0].0.parse().unwrap();
+        for byte in 0..0x80 {
+            let names = [Utf8String, PrintableString, Ia5String, TeletexString].map(|tag| {
+                format_attribute(&NameAttribute { oid, value: der::AnyRef::new(tag, &[byte]).unwrap() })
+            });
+            assert!(names.iter().all(|name| *name == names[0] && name.starts_with("CN=")), "{names:?}");
+        }
+    }
+
+    #[test]
+    fn security_41_padded_identifier_is_not_a_common_name() {
+        let oid = der::asn1::ObjectIdentifier::from_bytes(&[0x55, 0x04, 0x80, 0x03]).unwrap();
+        let value = der::AnyRef::new(der::Tag::Utf8String, b"admin").unwrap();
+        assert_eq!(format_attribute(&NameAttribute { oid, value }), "2.5.4.3=#0c0561646d696e");
     }
 
     #[test]

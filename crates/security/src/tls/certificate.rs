@@ -6,9 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use der::asn1::{
-    AnyRef, BmpString, Ia5StringRef, ObjectIdentifier, PrintableStringRef, TeletexStringRef, Utf8StringRef,
-};
+use der::asn1::{AnyRef, BmpString, ObjectIdentifier};
 use der::{Decode, Tag, Tagged};
 use rustls::pki_types::UnixTime;
 use x509_parser::asn1_rs::{self, Any, FromDer, Oid};
@@ -192,10 +190,9 @@ impl<'a> NameAttribute<'a> {
     /// Returns the value if it is a string in ASCII or UTF-8.
     pub fn text(&self) -> Option<&'a str> {
         let is_valid = match self.value.tag() {
-            Tag::Utf8String => self.value.decode_as::<Utf8StringRef<'_>>().is_ok(),
-            Tag::PrintableString => self.value.decode_as::<PrintableStringRef<'_>>().is_ok(),
-            Tag::Ia5String => self.value.decode_as::<Ia5StringRef<'_>>().is_ok(),
-            Tag::TeletexString => self.value.decode_as::<TeletexStringRef<'_>>().is_ok(),
+            Tag::Utf8String => true,
+            // Java does not enforce the alphabets of these types, and an ACL for `CN=svc_a` must apply whichever of them the CA has chosen.
+            Tag::PrintableString | Tag::Ia5String | Tag::TeletexString => self.value.value().is_ascii(),
             _ => false,
         };
         str::from_utf8(self.value.value()).ok().filter(|_| is_valid)
