@@ -126,6 +126,27 @@ fn read_pem(path: &Path) -> io::Result<String> {
         return fs::read_to_string(path);
     }
     // Skip what cannot be read, because certificate folders can contain subfolders and broken links.
-    let texts = fs::read_dir(path)?.flatten().flat_map(|file| fs::read_to_string(file.path()));
+    let texts = fs::read_dir(path)?
+        .flatten()
+        .filter(|file| is_hashed_name(&file.file_name().to_string_lossy()))
+        .flat_map(|file| fs::read_to_string(file.path()));
     Ok(texts.collect::<Vec<_>>().join("\n"))
+}
+
+/// Whether `openssl rehash` has made this name, such as `5ed36f99.0`. OpenSSL trusts no other file of a folder.
+fn is_hashed_name(name: &str) -> bool {
+    name.split_once('.').is_some_and(|(hash, number)| {
+        hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() && number.parse::<u32>().is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_hashed_name;
+
+    #[test]
+    fn only_hashed_files_of_a_ca_folder_are_trusted() {
+        let names = ["5ed36f99.0", "5ed36f99.12", "5ed36f99.r0", "5ed36f99.0.old", "ca.pem.disabled", "ca.0"];
+        assert_eq!(names.map(is_hashed_name), [true, true, false, false, false, false]);
+    }
 }
