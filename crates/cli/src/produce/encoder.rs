@@ -37,6 +37,13 @@ impl RecordEncoder {
         args.line_format().with_schemas(self.key.is_some(), self.value.is_some())
     }
 
+    /// Whether a header of the input holds the former schema id of a part that is encoded again. Readers prefer such a header, so they would
+    /// take the new id at the start of the bytes for data.
+    pub(super) fn replaces_header(&self, name: &str) -> bool {
+        (self.key.is_some() && name == "__key_schema_id")
+            || (self.value.is_some() && name == "__value_schema_id")
+    }
+
     /// Encodes the key and the value with their schemas. A null stays null.
     pub(super) fn encode<'a>(&'a mut self, record: &'a LineRecord<'_>) -> Result<KeyAndValue<'a>, LineError> {
         let (mut key, mut value) = (record.key.as_deref(), record.value.as_deref());

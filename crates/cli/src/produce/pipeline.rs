@@ -223,13 +223,13 @@ impl<'a> Pipeline<'a> {
             }
             Err(error) => return Err(StopReason::Failed(anyhow!("{name}:{number}: {error}"))),
         };
+        let own = parsed.headers.iter().filter(|header| !self.encoder.replaces_header(&header.key));
+        let own = own.map(|header| Header { key: &header.key, value: header.value.as_deref() });
+        let headers: Vec<_> = own.chain(self.headers.iter().copied()).collect();
         let (key, value) = self
             .encoder
             .encode(&parsed)
             .map_err(|error| StopReason::Failed(anyhow!("{name}:{number}: {error}")))?;
-        let own = parsed.headers.iter();
-        let own = own.map(|header| Header { key: &header.key, value: header.value.as_deref() });
-        let headers: Vec<_> = own.chain(self.headers.iter().copied()).collect();
         let record = Record {
             topic: self.topic,
             partition: match self.partition {

@@ -117,7 +117,17 @@ fn all_formats_are_written_read_and_copied() {
         let first = &objects(&records)[0];
         assert_eq!((&first["key"], &first["payload"]["net"]), (&json!("uw"), &json!("uw")));
         assert_eq!((&first["payload_encoding"], &first["payload_schema_id"]), (&json!("json"), &json!(id)));
-        registry.run_with(&format!("produce copy{id} --json --subject {file}-value"), &records).ok();
+        // The copy gets its id as a prefix, so it must lose an id that the original had in a header.
+        let with_old_id = objects(&records).into_iter().map(|mut record| {
+            record["headers"] = json!(["__value_schema_id", "\0\0\0\0\x01"]);
+            record.to_string() + "\n"
+        });
+        registry
+            .run_with(
+                &format!("produce copy{id} --json --subject {file}-value"),
+                with_old_id.collect::<String>(),
+            )
+            .ok();
         if id < 3 {
             assert_eq!(bytes_of(&format!("copy{id}")), bytes_of(file));
         }
