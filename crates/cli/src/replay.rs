@@ -2,10 +2,9 @@
 
 use anyhow::{Context as _, bail, ensure};
 use milena::consumer::StartAt;
-use milena::producer::Deliveries;
 use milena::properties::ClientKind;
 use milena::record::Header;
-use milena::{Admin, Consumer, ConsumerRecord, Delivery, Producer, Record, TopicPartition};
+use milena::{Admin, Consumer, ConsumerRecord, Producer, Record, TopicPartition};
 
 use crate::Outcome;
 use crate::args::{Global, ReplayArgs};
@@ -17,8 +16,12 @@ use crate::settings::Property;
 const ERROR_HEADER_PREFIX: &str = "__dlq.errors.";
 /// The default settings of the replaying producer. The original topic has accepted each record once, so the producer accepts whatever fits
 /// into its buffer. The topic's limit applies after compression, so a large record may fit only if it is compressed again.
-const PRODUCER_DEFAULTS: [(&str, &str); 3] =
-    [("max.request.size", "33554432"), ("compression.type", "gzip"), ("allow.auto.create.topics", "false")];
+const PRODUCER_DEFAULTS: [(&str, &str); 4] = [
+    ("max.request.size", "33554432"),
+    ("compression.type", "gzip"),
+    ("allow.auto.create.topics", "false"),
+    ("linger.ms", "0"),
+];
 
 pub(crate) async fn run(global: &Global, args: &ReplayArgs) -> anyhow::Result<Outcome> {
     if let Some(reason) = Cluster::without_data(global) {
@@ -85,22 +88,19 @@ impl Replay<'_> {
         while position < end {
             let letters = self.consumer.poll().await?.context("the consumer was closed")?;
             position = letters.next_offset.min(end);
-            let (mut deliveries, mut failure) = (Deliveries::new(), None);
+            let mut failure = None;
             for letter in &letters {
                 let letter = letter?;
                 if letter.offset >= end {
                     break;
                 }
-                match send_back(&self.producer, &letter).await {
-                    Ok(delivery) => deliveries.push(delivery),
-                    Err(error) => {
-                        (position, failure) = (letter.offset, Some(error));
-                        break;
-                    }
+                // One record at a time. Any record that was sent after a refused one would be repeated by each later run.
+                if let Err(error) = send_back(&self.producer, &letter).await {
+                    (position, failure) = (letter.offset, Some(error));
+                    break;
                 }
+                self.count += 1;
             }
-            self.count += deliveries.len();
-            deliveries.all().await?;
             self.commit(partition, position).await?;
             if let Some(error) = failure {
                 return Err(error.context(format!(
@@ -118,7 +118,7 @@ impl Replay<'_> {
     }
 }
 
-async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Result<Delivery> {
+async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Result<()> {
     let topic = error_header(letter, "topic")?;
     let partition =
         error_header(letter, "partition")?.parse().context("its original partition is not a number")?;
@@ -134,7 +134,8 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
     let has_content = letter.key.is_some() || letter.value.is_some() || !headers.is_empty();
     ensure!(has_content, "it has no key, no value and no headers of its own");
     let record = Record { key: letter.key.as_deref(), value: letter.value.as_deref(), ..Record::to(&topic) };
-    Ok(producer.send(record.partition(partition).headers(&headers)).await?)
+    producer.send(record.partition(partition).headers(&headers)).await?.await?;
+    Ok(())
 }
 
 fn error_header(letter: &ConsumerRecord, name: &str) -> anyhow::Result<String> {

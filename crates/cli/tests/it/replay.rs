@@ -40,3 +40,17 @@ fn processor_18_large_dead_letter_and_one_with_only_headers_are_replayed() {
     assert!(error.contains("offset 2 of dlq-0") && error.contains("no headers of its own"), "{error}");
     assert_eq!(sandbox.ok(&["consume", "orders", "-e", "-f", r"%S %h\n"]), "50000 own=1\n-1 own=1\n");
 }
+
+#[test]
+fn processor_18_refused_dead_letter_does_not_repeat_the_others() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    sandbox.ok(&words("topics create -t orders -p 3 -c cleanup.policy=compact"));
+    let letters = [letter("a"), letter("b").replace(r#""k""#, "null"), letter("c")];
+    sandbox.run_with(&words("produce dlq --json -p 0"), letters.concat()).ok();
+    for _ in 0..2 {
+        let error = sandbox.run(&words("replay dlq")).error(1);
+        assert!(error.contains("offset 1 of dlq-0"), "{error}");
+    }
+    assert_eq!(sandbox.ok(&words("consume orders -e")), "a\n");
+}
