@@ -1,5 +1,7 @@
 //! `milena replay`: sends dead letters back to the partitions that they came from.
 
+use std::time::{Duration, SystemTime};
+
 use anyhow::{Context as _, bail, ensure};
 use milena::consumer::StartAt;
 use milena::properties::ClientKind;
@@ -13,6 +15,8 @@ use crate::cluster::Cluster;
 use crate::output::print;
 use crate::settings::Property;
 
+/// The default of offsets.retention.minutes. The command's group never has members, so its offsets expire this long after the last run.
+const OFFSETS_RETENTION: Duration = Duration::from_hours(7 * 24);
 const ERROR_HEADER_PREFIX: &str = "__dlq.errors.";
 /// The default settings of the replaying producer. The original topic has accepted each record once, so the producer accepts whatever fits
 /// into its buffer. The topic's limit applies after compression, so a large record may fit only if it is compressed again.
@@ -69,6 +73,17 @@ impl Replay<'_> {
         // A record that fails again returns to this topic. With fixed ends, it cannot circle forever.
         let ends = self.consumer.offsets_for(all_at(StartAt::End)).await?;
         let committed = self.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
+        let expired_before = SystemTime::UNIX_EPOCH.elapsed()?.saturating_sub(OFFSETS_RETENTION);
+        let recent = StartAt::Timestamp(expired_before.as_millis().try_into()?);
+        for (partition, first_recent) in self.consumer.offsets_for(all_at(recent)).await? {
+            let has_old_letters = starts.get(&partition).is_some_and(|start| *start < first_recent);
+            ensure!(
+                !has_old_letters || committed.contains_key(&partition),
+                "{partition} has dead letters that are older than 7 days, and the group {group} has no offset there. Offsets expire after \
+                 that time, so these records may have been replayed already. Choose where to start with `milena groups reset {group} \
+                 --create -t {topic}` and --to-earliest or --to-datetime"
+            );
+        }
         for ((partition, log_start), end) in starts.into_iter().zip(ends.into_values()) {
             let start = committed.get(&partition).map_or(log_start, |commit| commit.offset.max(log_start));
             self.replay_partition(&partition, start, end).await?;

@@ -54,3 +54,18 @@ fn processor_18_refused_dead_letter_does_not_repeat_the_others() {
     }
     assert_eq!(sandbox.ok(&words("consume orders -e")), "a\n");
 }
+
+#[test]
+fn processor_18_old_dead_letters_without_progress_need_a_chosen_start() {
+    let sandbox = Sandbox::new();
+    let _broker = sandbox.broker("0");
+    sandbox.ok(&words("topics create -t orders -p 3"));
+    sandbox.ok(&words("topics create -t dlq -p 2 -c retention.ms=-1"));
+    sandbox.run_with(&words("produce dlq --json"), letter("a").replacen('{', r#"{"ts":1000,"#, 1)).ok();
+    for _ in 0..2 {
+        let error = sandbox.run(&words("replay dlq")).error(1);
+        assert!(error.contains("may have been replayed already"), "{error}");
+    }
+    sandbox.ok(&words("groups reset milena-replay --create -t dlq --to-earliest"));
+    assert_eq!(sandbox.ok(&words("replay dlq")), "dead letters replayed from dlq: 1\n");
+}
