@@ -6,6 +6,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::{Wake, Waker};
 
+#[doc(hidden)]
+pub use milena_core::error::Unavailable;
+
 use crate::error::BoxError;
 
 /// Awaits a call to something that a processor's handler depends on, such as a database.
@@ -78,18 +81,6 @@ pub(crate) fn write_with_sources(error: &dyn Error, f: &mut fmt::Formatter<'_>) 
     write!(f, "{error}")?;
     std::iter::successors(error.source(), |&cause| cause.source())
         .try_for_each(|source| write!(f, ": {source}"))
-}
-
-/// The source by which Milena's crates mark the error of a dependency. It is not part of the API.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the record is not at fault")]
-pub struct Unavailable;
-
-impl Unavailable {
-    pub(crate) fn is_cause_of(error: &(dyn Error + 'static)) -> bool {
-        std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<Self>)
-    }
 }
 
 thread_local! {

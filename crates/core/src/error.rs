@@ -143,6 +143,8 @@ struct Details {
     is_retriable: bool,
     is_fatal: bool,
     is_abortable: bool,
+    /// See [`Error::of_producer`].
+    outage: Option<Unavailable>,
     maybe_written: bool,
     /// The text of the error, and its source.
     cause: Arc<dyn StdError + Send + Sync>,
@@ -226,6 +228,7 @@ impl Error {
             is_retriable: false,
             is_fatal: false,
             is_abortable: false,
+            outage: None,
             maybe_written: false,
             cause: cause.into(),
             advice: None,
@@ -357,6 +360,20 @@ impl Error {
     }
 
     /// Changes this error, but not its clones.
+    /// Marks an error of a producer as [`Unavailable`] if any other record for that topic would have failed too. A processor then waits for
+    /// the cluster or its operator, instead of turning all of its input into dead letters.
+    pub fn of_producer(self) -> Self {
+        let is_outage = match self.kind() {
+            ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull | ErrorKind::WouldBlock => {
+                true
+            }
+            ErrorKind::UnknownTopic | ErrorKind::NotAuthorized | ErrorKind::NotAuthenticated => true,
+            ErrorKind::Refused => self.is_retriable(),
+            _ => false,
+        };
+        self.edit(|details| details.outage = is_outage.then_some(Unavailable))
+    }
+
     fn edit(mut self, change: impl FnOnce(&mut Details)) -> Self {
         change(Arc::make_mut(&mut self.0));
         self
@@ -401,6 +418,23 @@ impl fmt::Debug for Error {
 impl StdError for Error {
     /// Returns the source of the error, without the errors that are already in its text.
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        self.0.cause.source()
+        match &self.0.outage {
+            Some(outage) => Some(outage),
+            None => self.0.cause.source(),
+        }
+    }
+}
+
+/// The source by which Milena's crates mark the error of a dependency. Wrappers such as `anyhow::Error` hide the type of an error, but they
+/// pass its source on. It is not part of the API.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the record is not at fault")]
+pub struct Unavailable;
+
+impl Unavailable {
+    /// Whether the error or one of its sources has this mark.
+    pub fn is_cause_of(error: &(dyn StdError + 'static)) -> bool {
+        std::iter::successors(Some(error), |&error| error.source()).any(<dyn StdError>::is::<Self>)
     }
 }

@@ -143,7 +143,10 @@ impl Producer {
         }
         // Boxed, so that the future of the common case stays small and fast.
         let queued = Box::pin(self.send_slowly(record, choice)).await;
-        queued.map(|delivery| *delivery).inspect_err(|_| self.meter().count(SensorId::RecordsFailed))
+        queued
+            .map(|delivery| *delivery)
+            .map_err(Error::of_producer)
+            .inspect_err(|_| self.meter().count(SensorId::RecordsFailed))
     }
 
     /// Like [`send`](Self::send), but never waits.
@@ -158,7 +161,7 @@ impl Producer {
         if let Some(delivery) = self.append_to_open(&record, &mut choice) {
             return Ok(delivery);
         }
-        self.try_send_aged(record, choice, Duration::ZERO)
+        self.try_send_aged(record, choice, Duration::ZERO).map_err(Error::of_producer)
     }
 
     /// Like [`try_send`](Self::try_send). If the record opens a batch, `age` counts for linger.ms and delivery.timeout.ms.

@@ -312,7 +312,8 @@ impl Error {
             .with_code(cause.code())
             .with_maybe_written(maybe_written)
             .retriable(cause.is_retriable())
-            .fatal(matches!(cause, ProduceError::Fatal { .. } | ProduceError::DriverLost));
+            .fatal(matches!(cause, ProduceError::Fatal { .. } | ProduceError::DriverLost))
+            .of_producer();
         let error = if error.kind() == ErrorKind::Aborted { error.into_abortable() } else { error };
         match cause {
             ProduceError::Refused { topic, partition, .. }

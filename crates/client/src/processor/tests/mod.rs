@@ -417,6 +417,31 @@ fn processor_13_unavailable_dependency_uses_no_attempt() {
 }
 
 #[test]
+fn processor_13_outage_of_the_producer_is_recognised_within_any_error() {
+    use milena_core::producer::ProduceError;
+
+    use crate::ErrorCode;
+
+    #[derive(Debug, thiserror::Error)]
+    #[error(transparent)]
+    struct Wrapper(Error);
+
+    for (code, expected) in [
+        (ErrorCode::REQUEST_TIMED_OUT, true),
+        (ErrorCode::NOT_ENOUGH_REPLICAS, true),
+        (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, true),
+        (ErrorCode::TOPIC_AUTHORIZATION_FAILED, true),
+        (ErrorCode::MESSAGE_TOO_LARGE, false),
+        (ErrorCode::INVALID_RECORD, false),
+        (ErrorCode::CORRUPT_MESSAGE, false),
+    ] {
+        let cause = ProduceError::Refused { topic: "output".into(), partition: 0, code, message: None };
+        let error = HandlerError::from(Wrapper(Error::of_delivery(&cause, false)));
+        assert_eq!(error.is_unavailable(), expected, "{code}");
+    }
+}
+
+#[test]
 fn processor_13_output_that_is_down_uses_no_attempt() {
     for (kind, expected) in [
         (ErrorKind::Timeout, true),
