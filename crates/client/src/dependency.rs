@@ -33,7 +33,8 @@ use crate::error::BoxError;
 /// # }
 /// ```
 ///
-/// The handler must await this function itself. For work in another task, wrap the `JoinHandle`. Milena's producer and its schema
+/// The handler must await this function itself. A task or a timeout returns the call's error inside of its own `Ok` value, so flatten
+/// the two results, as in `dependency(async { Ok::<_, BoxError>(spawn_blocking(query).await??) })`. Milena's producer and its schema
 /// serializers need no wrapping, because they report their own outages.
 ///
 /// # Errors
