@@ -684,18 +684,20 @@ impl Scheduler {
             .fold(self.tasks.first_timeout_at.min(self.commit_at()), Instant::min)
     }
 
+    pub(super) fn is_breaker_open(&self) -> bool {
+        self.breaker.state() == BreakerState::Open
+    }
+
     pub(super) fn counts(&self) -> WorkCounts {
-        let mut counts = WorkCounts {
-            in_work: self.queues.ready.running(),
-            is_breaker_open: self.breaker.state() == BreakerState::Open,
-            ..self.totals
-        };
+        let mut counts = WorkCounts { in_work: self.queues.ready.running(), ..self.totals };
         for (_, work) in self.partitions.iter() {
             counts.unfinished += work.unfinished;
             counts.paused_partitions += usize::from(!work.has_room(self.rules.waiting_limit));
             let admitted_at = work.window.oldest().map(|job| job.admitted_at);
             counts.oldest_admitted_at = counts.oldest_admitted_at.into_iter().chain(admitted_at).min();
         }
+        // Only a success closes the breaker. A member whose records have moved to another one has nothing to try, and is not unhealthy.
+        counts.is_breaker_open = self.is_breaker_open() && counts.unfinished > 0;
         counts
     }
 }

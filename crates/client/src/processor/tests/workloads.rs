@@ -292,7 +292,7 @@ fn processor_15_dead_database_gets_few_calls_and_full_speed_returns() {
         assert_eq!(calls_in(returns_at + 4_000, 1_000), calls_in(2_000, 1_000), "{case:?}");
         assert!(log.len() <= 3, "{case:?}: {log:?}");
         assert_eq!(service.has_opened, calls_in(3_000, returns_at - 3_000) >= 20, "{case:?}");
-        assert!(!service.scheduler.counts().is_breaker_open, "{case:?}");
+        assert!(!service.scheduler.is_breaker_open(), "{case:?}");
         assert_eq!(service.scheduler.counts().dead_letters, 0, "{case:?}");
     }
 }
@@ -388,7 +388,10 @@ fn processor_15_breaker_closes_after_an_outage_if_all_records_are_bad() {
         service.produce(0, 0..records);
         service.run_until(returns_at + 5_000);
         let counts = service.scheduler.counts();
-        assert!(service.has_opened && !counts.is_breaker_open && counts.dead_letters == records, "{case:?}");
+        assert!(
+            service.has_opened && !service.scheduler.is_breaker_open() && counts.dead_letters == records,
+            "{case:?}"
+        );
     }
 }
 
