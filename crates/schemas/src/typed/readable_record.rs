@@ -8,6 +8,9 @@ use milena::{ConsumerRecord, ShareRecord};
 pub trait ReadableRecord: Sync {
     /// Returns the record as a consumer would get it.
     fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord>;
+
+    /// Called when a deserializer has failed. A share consumer then releases the record, unless the program acknowledges it.
+    fn note_unreadable(&self) {}
 }
 
 impl ReadableRecord for ConsumerRecord {
@@ -22,11 +25,19 @@ impl ReadableRecord for ShareRecord {
     fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
         Cow::Borrowed(&**self)
     }
+
+    fn note_unreadable(&self) {
+        self.release_by_default();
+    }
 }
 
 impl<R: ReadableRecord> ReadableRecord for &R {
     fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
         R::to_consumer_record(self)
+    }
+
+    fn note_unreadable(&self) {
+        R::note_unreadable(self);
     }
 }
 

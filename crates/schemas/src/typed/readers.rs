@@ -67,12 +67,15 @@ impl<P: ReadState> Readers<P> {
         part: Part,
         read: fn(&P, &Framed<'_>) -> Result<T>,
     ) -> Result<T> {
-        let record = &*record.to_consumer_record();
+        let (original, record) = (record, &*record.to_consumer_record());
+        let unreadable = |error| {
+            original.note_unreadable();
+            in_record(error, record, part)
+        };
         let null = || Error::new(ErrorKind::NoSchema, "it is null: check for that before you deserialize it");
         let framed = data_of(record, part).ok_or_else(null).and_then(|data| Framed::new(record, part, data));
-        let framed = framed.map_err(|error| in_record(error, record, part))?;
-        let fail =
-            |error: Error| in_record(error.context(format_args!("schema {}", framed.id)), record, part);
+        let framed = framed.map_err(unreadable)?;
+        let fail = |error: Error| unreadable(error.context(format_args!("schema {}", framed.id)));
         let read = |reader: &Arc<Reader<P>>| read(reader.prepared.as_ref().map_err(Error::clone)?, &framed);
         if let Some(result) = self.cache.with(&framed.id, read) {
             return result.map_err(fail);

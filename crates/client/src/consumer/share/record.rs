@@ -136,11 +136,16 @@ impl ShareRecord {
         }
     }
 
-    fn release_on_error<T>(&self, result: Result<T>) -> Result<T> {
-        if self.control.clock.process.is_forked() {
-            return result;
+    /// Notes that the record could not be read, so that the next poll releases it instead of accepting it.
+    #[doc(hidden)]
+    pub fn release_by_default(&self) {
+        if !self.control.clock.process.is_forked() {
+            self.control.handle.release_by_default(&self.locked);
         }
-        result.inspect_err(|_| self.control.handle.release_by_default(&self.locked))
+    }
+
+    fn release_on_error<T>(&self, result: Result<T>) -> Result<T> {
+        result.inspect_err(|_| self.release_by_default())
     }
 }
 
