@@ -192,18 +192,22 @@ impl<'a> Resolver<'a> {
 }
 
 fn has_other_unit(from: &Node, to: &Node) -> bool {
-    from.logical.zip(to.logical).is_some_and(|(from, to)| !from.has_meaning_of(to))
+    match (from.logical, to.logical) {
+        (Some(from), Some(to)) => !from.has_meaning_of(to),
+        (None, None) => false,
+        // The bytes of the decimal 0.49 are those of the string "1".
+        _ => from.type_of() == Type::String || to.type_of() == Type::String,
+    }
 }
 
-/// Whether promoting the value at `input` keeps its meaning. For example, the string "1.50" would become a different number as the bytes of
-/// a decimal.
+/// Whether promoting the value at `input` keeps its meaning.
 fn is_exact(from: &Node, to: &Node, mut input: Input<'_>) -> Result<bool> {
     match (&from.kind, &to.kind) {
         (Kind::Int | Kind::Long, Kind::Float) => {
             input.long().map(|number| number as f32 as i128 == i128::from(number))
         }
         (Kind::Long, Kind::Double) => input.long().map(|number| number as f64 as i128 == i128::from(number)),
-        (Kind::Bytes | Kind::String, _) => input.string().map(|_| from.logical == to.logical),
+        (Kind::Bytes | Kind::String, _) => input.string().map(|_| true),
         _ => Ok(true),
     }
 }

@@ -607,3 +607,12 @@ async fn schemas_09_protobuf_option_packed_decides_the_bytes() -> TestResult {
         "syntax = 'proto3'; message A { repeated int32 a = 1; repeated int32 b = 2 [packed = false]; }";
     assert_round_trips(Format::Protobuf, schema, &[(b"\x0a\x01\x07\x10\x07", r#"{"a":[7],"b":[7]}"#)]).await
 }
+
+#[test]
+fn reader_schema_does_not_convert_between_a_decimal_and_a_string() -> TestResult {
+    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2});
+    let (decimal, string) = (parse(Format::Avro, decimal)?, parse(Format::Avro, json!("string"))?);
+    assert_error(decimal.read_avro::<String>(&[2, 49], Some(&string)), "cannot read");
+    assert_error(string.read_avro::<Vec<u8>>(&[2, 49], Some(&decimal)), "cannot read");
+    Ok(())
+}
