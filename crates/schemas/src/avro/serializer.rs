@@ -4,6 +4,7 @@ use std::ptr;
 use std::sync::OnceLock;
 
 use serde::ser::{self, Serialize, Serializer};
+use serde_json::Value;
 
 use super::binary::{Input, insert_counts, write_bytes, write_count, write_long};
 use super::json::Encoder;
@@ -392,6 +393,24 @@ impl Members<'_> {
         Ok(())
     }
 
+    /// Checks a field that `skip_serializing_if` has left out, and that therefore gets its default. Serde does not pass the value on, but it
+    /// is nearly always `None`, empty or zero. Any other default would change it: `None` with the default 10 would be read as `Some(10)`.
+    fn check_skipped(&self, name: &str) -> Result<()> {
+        let Some(index) = Field::position(self.fields, name) else { return Ok(()) };
+        let field = &self.fields[index];
+        let keeps_the_value = match &field.default {
+            None | Some(Value::Null) => true,
+            Some(_) if self.schema.nodes[field.node].type_of() == Type::Union => false,
+            Some(Value::Bool(value)) => !value,
+            Some(Value::Number(number)) => number.as_f64() == Some(0.0),
+            Some(Value::String(text)) => text.is_empty(),
+            Some(Value::Array(items)) => items.is_empty(),
+            Some(Value::Object(entries)) => entries.is_empty(),
+        };
+        let problem = "the schema's default would replace its value: remove its `skip_serializing_if`";
+        if keeps_the_value { Ok(()) } else { Err(Error::invalid_record(problem).in_field(name)) }
+    }
+
     fn write_next<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         let Some(item) = self.item else { return self.write_field(self.count, value) };
         self.count += 1;
@@ -464,6 +483,10 @@ macro_rules! write_members {
             fn $method<T: Serialize + ?Sized>(&mut self, $($name: Name,)? value: &T) -> Result<()> {
                 self.$write($($name,)? value)
             }
+
+            $(fn skip_field(&mut self, $name: Name) -> Result<()> {
+                self.check_skipped($name)
+            })?
 
             #[inline]
             fn end(self) -> Result<()> {

@@ -616,3 +616,24 @@ fn reader_schema_does_not_convert_between_a_decimal_and_a_string() -> TestResult
     assert_error(string.read_avro::<Vec<u8>>(&[2, 49], Some(&decimal)), "cannot read");
     Ok(())
 }
+
+#[tokio::test]
+async fn skipped_none_is_not_replaced_by_another_default() -> TestResult {
+    #[derive(Serialize)]
+    struct Order {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        discount: Option<i32>,
+    }
+    for (branches, default) in
+        [(["null", "int"], None), (["int", "null"], Some(0)), (["int", "null"], Some(10))]
+    {
+        let field = json!({"name": "discount", "type": branches, "default": default});
+        let schema = json!({"type": "record", "name": "Order", "fields": [field]});
+        let written = write(&serializer(&schema, &schema)?, &Order { discount: None }).await;
+        match default {
+            None => assert_eq!(written?, [0]),
+            Some(_) => assert_error(written, "remove its `skip_serializing_if`"),
+        }
+    }
+    Ok(())
+}
