@@ -16,6 +16,7 @@ use crate::history::{
     Excuse, Failure, History, Outcome, OutputRecord, ProduceAttempt, ProducerHistory, Queued, RecordId, Sent,
     TOPIC,
 };
+use crate::plan::{LEDGER, OUTPUT};
 
 /// The time in which a healthy cluster acknowledges the largest burst.
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
@@ -170,9 +171,14 @@ impl FailedRecord<'_> {
         let never_stored =
             deleted.keys().copied().filter(|id| archive.topics.iter().all(|(_, known)| known != id));
         let still_lacks_it = |id| !archive.logs.contains_key(&(id, partition));
-        archive.topic_ids(TOPIC).count() > 1
-            && (cluster.added_partitions.contains(&partition)
-                || archive.topic_ids(TOPIC).chain(never_stored).any(still_lacks_it))
+        // After the cluster was wiped, a transactional program can create its own topics again, with fewer partitions.
+        let topics: &[_] =
+            if self.history.producers.contains_key(&self.id.producer) { &[TOPIC] } else { &[OUTPUT, LEDGER] };
+        topics.iter().any(|&topic| {
+            archive.topic_ids(topic).count() > 1
+                && (topic == TOPIC && cluster.added_partitions.contains(&partition)
+                    || archive.topic_ids(topic).chain(never_stored.clone()).any(still_lacks_it))
+        })
     }
 
     /// The kind of the violation, if the cluster has worked for long enough to take the record.
