@@ -237,6 +237,13 @@ impl UnreadRecords {
         }
     }
 
+    /// Returns the brokers that the queued batches came from.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.queue
+            .iter()
+            .filter_map(|item| if let BufferedItem::Batches(node, _) = item { Some(*node) } else { None })
+    }
+
     pub(super) fn pop(&mut self) -> Option<BufferedItem> {
         let received = self.queue.pop_front()?;
         self.bytes -= received.batches().map_or(0, |fetched| fetched.size);

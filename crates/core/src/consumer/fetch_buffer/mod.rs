@@ -88,6 +88,8 @@ struct BufferOptions {
 struct SharedReader {
     /// The partitions that may have unread records. They take turns.
     ready: VecDeque<TopicPartition>,
+    /// The turns since the last search for paused records that block a broker.
+    turns_since_eviction: usize,
     /// The partition of the last poll. The application may not have handled its records yet.
     last_polled: Option<TopicPartition>,
     waker: Option<Waker>,

@@ -1,15 +1,19 @@
 //! The application's side of the buffer: it takes records.
 
+use std::collections::BTreeSet;
 use std::task::{Context, Poll, Waker};
 
 use super::buffered_partition::{BufferedItem, BufferedPartition, Ownership, PartitionHealth};
-use super::{BufferState, FetchBuffer, FetchOutcome};
+use super::{BufferState, FetchBuffer, FetchOutcome, NodeShare};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::consumer::fetched_batches::StopPartition;
 use crate::consumer::{ConsumerConfig, FetchId, FetchPosition, FetchedBatches};
 use crate::error::Error;
 use crate::invariant::bug;
 use crate::signal::Signal;
+
+/// A search for records to evict visits every partition. On average, a busy reader visits at most this many for each turn.
+const EVICTION_CHECKS_PER_TURN: usize = 16;
 
 /// What a reader finds in the buffer.
 enum NextRead {
@@ -127,6 +131,11 @@ impl BufferState {
                 is_shared && buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
             if buffered.reader.is_listed {
                 self.reader.ready.push_back(partition);
+            }
+            // The reader may never run out of records from other brokers, so the eviction cannot wait until it is idle.
+            self.reader.turns_since_eviction += 1;
+            if self.reader.turns_since_eviction * EVICTION_CHECKS_PER_TURN >= self.partitions.len() {
+                self.evict_paused();
             }
         }
         self.reader.waker = Some(cx.waker().clone());
@@ -247,14 +256,30 @@ impl BufferState {
     }
 
     /// Drops the queued records of paused partitions if they keep the driver from fetching others. The log still has them.
+    ///
+    /// They stay as long as their broker also has queued records of a partition that the reader is going to take.
     fn evict_paused(&mut self) {
-        let is_full = self.nodes.values().any(|share| share.wake_at_bytes.is_some() || share.is_crowded());
-        if !is_full || !self.partitions.values().any(BufferedPartition::is_readable) {
+        self.reader.turns_since_eviction = 0;
+        let is_full = |share: &NodeShare| share.wake_at_bytes.is_some() || share.is_crowded();
+        let is_set_aside =
+            |known: &BufferedPartition| !known.reader.is_listed && !known.unread.queue.is_empty();
+        if !self.nodes.values().any(is_full)
+            || !self.partitions.values().any(is_set_aside)
+            || !self.partitions.values().any(BufferedPartition::is_readable)
+        {
             return;
+        }
+        let mut blocked: BTreeSet<NodeId> =
+            self.nodes.iter().filter(|(_, share)| is_full(share)).map(|(node, _)| *node).collect();
+        for listed in self.partitions.values().filter(|known| known.reader.is_listed) {
+            for node in listed.unread.nodes() {
+                blocked.remove(&node);
+            }
         }
         let mut evicted = Vec::new();
         for (partition, buffered) in self.partitions.iter_mut() {
             if !self.own_readers.contains(partition)
+                && buffered.unread.nodes().any(|node| blocked.contains(&node))
                 && let Some(first) = buffered.unread.queue.iter().find_map(BufferedItem::batches)
             {
                 buffered.id = self.last_id.advance();
