@@ -81,6 +81,15 @@ impl FetchBuffer {
         topic_id: Uuid,
     ) {
         self.with(|state| {
+            // Held records wait for the commit of their start, which is impossible once their topic is deleted.
+            let handling = state.options.handling;
+            if let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id)
+                && buffered.is_held(handling, &self.config)
+                && !buffered.offsets().is_of_topic(topic_id)
+            {
+                buffered.unread.current = None;
+                state.drop_queue(partition);
+            }
             let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id) else {
                 return;
             };

@@ -291,6 +291,19 @@ fn consumer_06_seek_in_a_pause_drops_the_records() {
 }
 
 #[test]
+fn reset_to_a_recreated_topic_does_not_wait_behind_held_records() {
+    let (buffer, _) = buffer();
+    buffer.convert(Handling::Transaction);
+    assert!(buffer.seek(&partition(0), StartAt::Offset(6)));
+    let id = buffer.last_id();
+    buffer.set_position(id, &partition(0), FetchPosition::new(6), Uuid([1; 16]));
+    buffer.push(id, 1, fetched(0, 6));
+    assert_eq!(take(&buffer), Poll::Pending, "the start is not committed");
+    buffer.set_position(id, &partition(0), FetchPosition::new(0), Uuid([2; 16]));
+    assert_eq!(position(&buffer), Some(0));
+}
+
+#[test]
 fn reset_moves_the_position_after_the_unread_records() {
     let (buffer, [id, _]) = buffer();
     buffer.push(id, 1, fetched(0, 0));
