@@ -49,7 +49,8 @@ impl AsRef<Self> for GroupControl {
 
 impl GroupControl {
     /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
-    /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again.
+    /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again. With auto-commit, the
+    /// handled records count as committed.
     ///
     /// # Errors
     /// A processor or a [`TransactSession`](crate::producer::TransactSession) owns the consumer. A session rewinds by itself: drop the

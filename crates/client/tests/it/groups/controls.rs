@@ -132,6 +132,19 @@ async fn last_record_ends_after_a_truncation() -> TestResult {
 }
 
 #[tokio::test]
+async fn rewind_with_auto_commit_repeats_only_the_last_poll() -> TestResult {
+    let (broker, _dir, _) = with_records().await?;
+    let mut consumer = member(&broker).auto_commit(true).set("max.poll.records", "1").build()?;
+    consumer.assign([(first(), StartAt::Beginning)])?;
+    for _ in 0..3 {
+        polled(consumer.poll()).await?;
+    }
+    consumer.control().rewind()?;
+    assert_eq!(places(&polled(consumer.poll()).await?), [(0, 2)]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn each_way_to_commit_reaches_the_coordinator() -> TestResult {
     let (broker, _dir, _) = with_records().await?;
     let mut consumer = member(&broker).auto_commit(false).set("enable.auto.offset.store", "false").build()?;

@@ -686,7 +686,7 @@ impl GroupHandle {
         let mut discarded_seek = None;
         let buffer = &self.consumer.buffer;
         for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
-            if buffer.rewind(&partition, false).is_some() {
+            if buffer.rewind(&partition, self.config.auto_commit).is_some() {
                 discarded_seek = Some(errors::seek_aborted(&partition));
             }
             self.driver().notify();
