@@ -83,7 +83,18 @@ impl NetworkClient {
             };
             let is_stalled = readiness == NodeReadiness::Ready
                 && (self.is_unresponsive(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
-            let order = (rank, is_stalled, state.deprioritized_until.max(now), state.in_flight(), place);
+            // Unresponsive brokers take turns. Without a reconnect backoff, one that refuses connections could otherwise win every time.
+            let takes_turns =
+                readiness == NodeReadiness::CanConnect && state.responsiveness.is_unresponsive();
+            let last_attempt_at = takes_turns.then_some(state.setup.started_at);
+            let order = (
+                rank,
+                is_stalled,
+                last_attempt_at,
+                state.deprioritized_until.max(now),
+                state.in_flight(),
+                place,
+            );
             Some((order, LeastLoaded { node, readiness, check_again_at }))
         };
         let rotated = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
