@@ -130,12 +130,12 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             );
         }
         _ = self.core.change_assignment(|_| true, &TopicPartitionList::new());
-        let has_duties = self.core.group().is_member() || self.core.commits.receiver_count() > 0;
+        let has_duties = self.core.group().is_member() || self.core.pending_commits() > 0;
         let (core, exit_delay) = (Arc::clone(&self.core), has_duties.then(ExitDelay::new));
         let close_at = Instant::now() + CLOSE_TIMEOUT;
         _ = self.closing.set(self.core.runtime.spawn(async move {
             // The rest of the time is for leaving the group. The commits continue meanwhile.
-            _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.commits.closed()).await;
+            _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.wait_for_commits()).await;
             if let Err(error) = consumer.close(close_at.saturating_duration_since(Instant::now())).await {
                 core.events.explain(error);
             }

@@ -2,6 +2,7 @@
 //!
 //! Milena's consumer decides which offsets are stored. The commits start here, including automatic ones, because each has a callback.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milena::consumer::OffsetAndMetadata;
@@ -22,7 +23,29 @@ const COMMITS_MAX: usize = 1_000;
 /// The result of a commit. None if there was nothing to commit.
 type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;
 
+/// The commits without a result, numbered in the order in which they have started.
+#[derive(Default)]
+pub(super) struct PendingCommits {
+    numbers: BTreeSet<u64>,
+    last_number: u64,
+}
+
 impl ConsumerCore {
+    pub(super) fn pending_commits(&self) -> usize {
+        self.commits.borrow().numbers.len()
+    }
+
+    /// Waits for the results of the commits that were made so far, but not for later ones, because another thread may never stop committing.
+    pub(super) async fn wait_for_commits(self: &Arc<Self>) {
+        self.start_deferred_commits(&mut self.assignment.lock());
+        let last = self.commits.borrow().last_number;
+        _ = self
+            .commits
+            .subscribe()
+            .wait_for(|pending| pending.numbers.range(..=last).next().is_none())
+            .await;
+    }
+
     /// Stores the offset after a record. Without an origin, the record is one of the last that the partition has returned.
     ///
     /// Fails if the partition is not assigned, or was revoked since the record's poll.
@@ -94,7 +117,7 @@ impl ConsumerCore {
     /// Refusing the commit instead could lose the program's last one.
     pub(super) fn commit_async(self: &Arc<Self>, assignment: &mut Assignment, offsets: RecordOffsets) {
         // An offset that is going to be refused must not replace a valid one.
-        if self.commits.receiver_count() >= COMMITS_MAX
+        if self.pending_commits() >= COMMITS_MAX
             && offsets.iter().all(|(name, (_, origin))| self.group().is_current(name, *origin))
         {
             assignment.deferred_commits.extend(offsets);
@@ -127,17 +150,21 @@ impl ConsumerCore {
     fn start_commit(self: &Arc<Self>, offsets: RecordOffsets) -> JoinHandle<KafkaResult<()>> {
         let sent: OffsetsByPartition =
             offsets.iter().map(|(name, (offset, _))| (name.clone(), offset.clone())).collect();
-        let (core, running) = (Arc::clone(self), self.commits.subscribe());
+        let (core, mut number) = (Arc::clone(self), 0);
+        self.commits.send_modify(|pending| {
+            pending.last_number += 1;
+            number = pending.last_number;
+            pending.numbers.insert(number);
+        });
         let result = engines::commit(&self.control, offsets);
         self.runtime.spawn(async move {
             let result = result.await.map_err(|error| KafkaError::ConsumerCommit(core.events.explain(error)));
             let list = TopicPartitionList::of(sent.keys().map(|name| (name.clone(), Offset::Invalid)));
             core.events.push(ClientEvent::Commit(result.clone(), list.with_committed(&sent)));
-            // This comes before the drop, so that a close or a lookup also waits for the deferred commits.
-            if core.commits.receiver_count() <= COMMITS_MAX {
+            if core.pending_commits() <= COMMITS_MAX {
                 core.start_deferred_commits(&mut core.assignment.lock());
             }
-            drop(running);
+            core.commits.send_modify(|pending| _ = pending.numbers.remove(&number));
             result
         })
     }

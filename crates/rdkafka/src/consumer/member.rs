@@ -16,6 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::assignment::Assignment;
+use super::commits::PendingCommits;
 use super::queues::{FetchQueue, ReadResult};
 use crate::client::{ClientEvent, EventQueue, NativeClient};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
@@ -34,8 +35,7 @@ pub(super) struct ConsumerCore {
     pub(super) subscription: Mutex<Vec<String>>,
     pub(super) events: Arc<EventQueue>,
     pub(super) runtime: Handle,
-    /// Each commit holds a receiver until it has its result.
-    pub(super) commits: watch::Sender<()>,
+    pub(super) commits: watch::Sender<PendingCommits>,
     pub(super) has_group: bool,
     pub(super) commits_automatically: bool,
     pub(super) stores_automatically: bool,
@@ -61,7 +61,7 @@ impl ConsumerCore {
             subscription: Mutex::default(),
             events: Arc::clone(&client.events),
             runtime: client.runtime.clone(),
-            commits: watch::Sender::new(()),
+            commits: watch::Sender::default(),
             has_group: config.given("group.id").is_some(),
             commits_automatically: config.flag("enable.auto.commit"),
             stores_automatically: config.flag("enable.auto.offset.store"),

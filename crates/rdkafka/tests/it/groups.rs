@@ -400,3 +400,20 @@ fn rdkafka_67_lost_partition_has_its_position_and_cannot_commit() {
     assert_eq!(first_offset(&consumer.position().unwrap()), Offset::Offset(1));
     assert!(consumer.commit_consumer_state(CommitMode::Sync).is_err());
 }
+
+#[test]
+fn lookup_of_committed_offsets_does_not_wait_for_later_commits() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.0.broker_round_trip_time(1, Duration::from_millis(30)).unwrap();
+    let consumer = cluster.consumer(1, &[("enable.auto.commit", "false")]);
+    let commit = || consumer.commit(&list(1, Offset::Offset(7)), CommitMode::Async).unwrap();
+    commit();
+    std::thread::scope(|scope| {
+        let lookup = scope.spawn(|| consumer.committed(LONG));
+        while !lookup.is_finished() {
+            commit();
+            consumer.poll(Duration::from_millis(5));
+        }
+        assert_eq!(first_offset(&lookup.join().unwrap().unwrap()), Offset::Offset(7));
+    });
+}

@@ -244,7 +244,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         let core = &self.base_consumer().core;
         core.check_group().map_err(KafkaError::MetadataFetch)?;
         let committed = self.base_consumer().look_up_offsets(timeout.into(), async {
-            core.commits.closed().await;
+            core.wait_for_commits().await;
             core.control.committed_with_metadata(partitions.partitions().cloned()).await
         })?;
         Ok(partitions.with_committed(&committed))
