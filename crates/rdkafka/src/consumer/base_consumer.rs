@@ -47,6 +47,9 @@ pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Whether the last callback has given an eager member no partitions. librdkafka revokes even such an assignment, so programs can rely
     /// on the two callbacks alternating. Milena's consumer instead has an empty revocation before each join.
     owes_empty_revocation: AtomicBool,
+    /// A revocation whose callback has run. As with librdkafka, the group waits until the program has unassigned its partitions, which it
+    /// may do later, after it has finished and committed their records.
+    open_revocation: Mutex<Option<RebalanceEvent>>,
 }
 
 impl FromClientConfig for BaseConsumer {
@@ -73,6 +76,7 @@ impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
             callbacks: Mutex::new(()),
             is_assignment_lost: AtomicBool::new(false),
             owes_empty_revocation: AtomicBool::new(false),
+            open_revocation: Mutex::new(None),
         })
     }
 }
@@ -250,6 +254,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
             return Err(KafkaError::MessageConsumption(self.client.explain(error)));
         }
+        if !self.complete_revocation() {
+            return Ok(false);
+        }
         match self.core.group_event() {
             Some(GroupEvent::Rebalance(event)) => {
                 self.rebalance(&event);
@@ -302,19 +309,36 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         for name in partitions {
             self.core.group().consumer().pause(name);
         }
+        self.core.awaits_assignment_change.store(!is_assignment, Ordering::Release);
         self.is_assignment_lost.store(matches!(event, RebalanceEvent::Lost(_)), Ordering::Relaxed);
         self.context().rebalance(
             self,
             code,
             &mut TopicPartitionList::of(partitions.iter().map(|name| (name.clone(), Offset::Invalid))),
         );
-        self.is_assignment_lost.store(false, Ordering::Relaxed);
-        if !is_assignment {
+        if is_assignment {
+            self.core.group().complete_rebalance_event(event, true);
+        } else {
+            *self.open_revocation.lock() = Some(event.clone());
+            self.complete_revocation();
+        }
+    }
+
+    /// Completes the open revocation, if there is one. Returns false if it still waits for the program.
+    fn complete_revocation(&self) -> bool {
+        if self.core.awaits_assignment_change.load(Ordering::Acquire) {
+            return false;
+        }
+        let event = self.open_revocation.lock().take();
+        if let Some(event @ (RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions))) = &event
+        {
+            self.is_assignment_lost.store(false, Ordering::Relaxed);
             _ = self
                 .core
                 .change_assignment(|name| partitions.binary_search(name).is_ok(), &TopicPartitionList::new());
+            self.core.group().complete_rebalance_event(event, true);
         }
-        self.core.group().complete_rebalance_event(event, true);
+        true
     }
 
     /// Replaces the assignment, or adds to it.

@@ -36,6 +36,8 @@ pub(super) struct ConsumerCore {
     pub(super) events: Arc<EventQueue>,
     pub(super) runtime: Handle,
     pub(super) commits: watch::Sender<PendingCommits>,
+    /// Set when the callback of a revocation begins, until the program changes its assignment.
+    pub(super) awaits_assignment_change: AtomicBool,
     pub(super) has_group: bool,
     pub(super) commits_automatically: bool,
     pub(super) stores_automatically: bool,
@@ -62,6 +64,7 @@ impl ConsumerCore {
             events: Arc::clone(&client.events),
             runtime: client.runtime.clone(),
             commits: watch::Sender::default(),
+            awaits_assignment_change: AtomicBool::new(false),
             has_group: config.given("group.id").is_some(),
             commits_automatically: config.flag("enable.auto.commit"),
             stores_automatically: config.flag("enable.auto.offset.store"),
@@ -248,6 +251,9 @@ impl ConsumerCore {
         let assignment = &mut *self.assignment.lock();
         if added.partitions().any(|name| assignment.partitions.contains_key(name) && !is_removed(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Conflict.c_name()));
+        }
+        if self.awaits_assignment_change.swap(false, Ordering::AcqRel) {
+            self.events.notifier.notify();
         }
         // The pause comes first, so that no other thread gets a record that the commit lacks.
         for name in assignment.partitions.keys().filter(|name| is_removed(name)) {
