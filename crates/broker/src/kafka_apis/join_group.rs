@@ -19,6 +19,7 @@ const KNOWN_MEMBER_VERSION: i16 = 4;
 const NULL_PROTOCOL_VERSION: i16 = 7;
 /// From this version, the response can tell a static leader to keep the assignment (KIP-814).
 const SKIP_ASSIGNMENT_VERSION: i16 = 9;
+const STREAMS_ASSIGNOR: &str = "stream";
 
 async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Reply, CloseReason> {
     let version = context.version();
@@ -43,13 +44,15 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
-    let journal_entry =
-        recorder.map(|recorder| (recorder, join.group_id.clone(), join.instance_id.is_none()));
+    // Static members and Kafka Streams stay in their group on purpose, so that a quick restart causes no rebalance.
+    let is_streams = join.protocols.iter().any(|(name, _)| name == STREAMS_ASSIGNOR);
+    let must_leave = join.instance_id.is_none() && !is_streams;
+    let journal_entry = recorder.map(|recorder| (recorder, join.group_id.clone()));
     let pending = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
         match pending.receive().await {
             Ok(JoinResult::Joined(joined)) => {
-                if let Some((recorder, group, must_leave)) = journal_entry {
+                if let Some((recorder, group)) = journal_entry {
                     recorder.record_member(&group, &joined.member_id, Some(session_timeout), must_leave);
                 }
                 response(joined, version)
