@@ -24,10 +24,19 @@ async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnRespo
             }
             EndTxnResponse { producer_id: next.id, producer_epoch: next.epoch, ..Default::default() }
         }
-        Err(error) => EndTxnResponse {
-            error_code: context.fit_fenced_error(error, FENCED_VERSION),
-            ..Default::default()
-        },
+        Err(error) => {
+            let is_too_late = [ErrorCode::PRODUCER_FENCED, ErrorCode::INVALID_TXN_STATE].contains(&error);
+            if request.committed
+                && is_too_late
+                && let Some(recorder) = context.recorder()
+            {
+                recorder.record_late_transaction_commit();
+            }
+            EndTxnResponse {
+                error_code: context.fit_fenced_error(error, FENCED_VERSION),
+                ..Default::default()
+            }
+        }
     }
 }
 

@@ -135,6 +135,8 @@ impl Run<'_> {
         }
         run.profile.startup_time = self.supervisor.status().startup_time.unwrap_or_default();
         run.facts.had_unplanned_outage = has_unplanned_outage(&run.report.timeline);
+        run.facts.resumes_transactions = self.supervisor.status().expired.transactions > 0
+            && self.cluster.traffic().requests.late_transaction_commits > 0;
         run.facts.has_transactions = run.profile.usage.has_transactions;
         Ok(FinishedRun { result: collector.result, notes: self.supervisor.notes(), ..run })
     }
@@ -235,7 +237,12 @@ impl Run<'_> {
 
         // Only a restart shows whether what is missing is lost, or whether the program has merely stopped working.
         let RunFacts { ending, last, .. } = run.facts;
-        let has_work_left = self.setup.guarantee.missing(&run.difference) > 0 || !last.is_fetched;
+        // A library goes on fetching for a program that hangs. If the rest of the input has no output, only the commits show that hang.
+        let has_stopped_committing = ending == Ending::TimedOut
+            && self.plan.profile.commits_reach_end
+            && self.sample_input(&self.groups().await?).commits != Commits::AtEnd;
+        let has_work_left =
+            self.setup.guarantee.missing(&run.difference) > 0 || !last.is_fetched || has_stopped_committing;
         if has_work_left && ending != Ending::Livelock && self.supervisor.status().phase != Phase::Finished {
             run.facts.before_restart = Some((ending, last));
             self.restart().await;

@@ -55,7 +55,7 @@ pub(super) struct ProgramStatus {
     pub(super) exits: u32,
     last_exit: Option<ExitStatus>,
     has_ignored_sigterm: bool,
-    expired: ExpiredSessions,
+    pub(super) expired: ExpiredSessions,
 }
 
 pub(super) struct Supervisor<'a> {

@@ -159,7 +159,7 @@ pub(crate) struct SeenMember {
     pub(crate) seen_at: Millis,
     /// `None` if it joined before the journal started.
     pub(crate) session_timeout_ms: Option<u64>,
-    /// False if it has left, is static, or was removed by the cluster for a test.
+    /// False if it has left, stays in its group on purpose, or was removed by the cluster for a test.
     pub(crate) must_leave: bool,
     /// Whether the client has closed the connection of the member's last request.
     pub(crate) has_hung_up: bool,
@@ -311,4 +311,6 @@ pub struct RequestCounts {
     pub commits: u64,
     /// Transactions that a client has committed or aborted.
     pub transactions: u64,
+    /// Attempts to commit a transaction that the coordinator had already aborted.
+    pub late_transaction_commits: u64,
 }

@@ -364,6 +364,10 @@ impl JournalRecorder {
         self.record_last_commit(state, CoordinatorKey::Transaction(shorten(transactional_id)));
     }
 
+    pub(crate) fn record_late_transaction_commit(&self) {
+        self.journal.state.lock().requests.late_transaction_commits += 1;
+    }
+
     fn record_last_commit(&self, state: &mut JournalState, of: CoordinatorKey) {
         if state.commits.contains_key(&of) || state.has_room(|state| state.commits.len()) {
             let Self { client, broker, .. } = *self;
@@ -371,7 +375,7 @@ impl JournalRecorder {
         }
     }
 
-    /// Records a request of a member. `must_leave` is false for a static member, and for a request to leave.
+    /// Records a request of a member. `must_leave` is false for a member that stays in its group on purpose, and for a request to leave.
     pub(crate) fn record_member(
         &self,
         group: &str,

@@ -122,10 +122,10 @@ proptest! {
         let ids = 0..deliveries.len() as u32;
         let (steady, backlog) = (service.run(1, ids.clone()), service.run(2, ids.clone().rev()));
         let mut options = CompareOptions { is_exactly_once, ..CompareOptions::default() };
-if service == Service::AddsTimestamp {
-// Its keys repeat, so only the user can say that its records are events and not states.
-options.modes.insert("out".to_owned(), CompareMode::Records);
-}
+        if service == Service::AddsTimestamp {
+            // Its keys repeat, so only the user can say that its records are events and not states.
+            options.modes.insert("out".to_owned(), CompareMode::Records);
+        }
         let reference = Reference::derive(&[&steady, &backlog], &options).unwrap();
 
         let mut orders: Vec<u32> = ids.zip(&deliveries).flat_map(|(id, times)| vec![id; *times]).collect();
@@ -251,6 +251,7 @@ fn check_19_hang_fails_only_if_it_is_proven() {
     };
     let behind = RunFacts { last: Sample { commits: Commits::Behind(1), ..finished().last }, ..finished() };
     let all = "a=1 b=2 c=3";
+    let before_restart = Some((Ending::TimedOut, Sample { missing: Some(0), ..behind.last }));
     for (case, run, actual, expected) in [
         ("cured after the timeout", restarted(Ending::TimedOut, Fault::Deploy), all, Failed),
         ("cured after a short wait", restarted(Ending::Quiet, Fault::Deploy), all, Undecided),
@@ -262,6 +263,8 @@ fn check_19_hang_fails_only_if_it_is_proven() {
             all,
             Undecided,
         ),
+        ("commits only after a restart", RunFacts { before_restart, ..finished() }, all, Undecided),
+        ("commits only full batches", RunFacts { before_restart, ..behind.clone() }, all, Passed),
         ("input left", RunFacts::default(), all, Failed),
         ("waits for a full batch", behind.clone(), "a=1 b=2", Undecided),
         ("lacks more than is uncommitted", behind.clone(), "a=1", Failed),
@@ -269,6 +272,14 @@ fn check_19_hang_fails_only_if_it_is_proven() {
         ("not played", RunFacts { not_played: Some(String::new()), ..finished() }, all, Undecided),
     ] {
         assert_eq!(verdict(&run, actual, &Guarantee::default()), expected, "{case}");
+    }
+}
+
+#[test]
+fn check_20_loss_is_undecided_if_the_check_has_aborted_a_resumed_transaction() {
+    let run = RunFacts { resumes_transactions: true, ..finished() };
+    for (actual, expected) in [("a=1 b=2", Undecided), ("a=1 b=2 c=3", Passed), ("a=1 b=2 c=3 d=4", Failed)] {
+        assert_eq!(verdict(&run, actual, &Guarantee::default()), expected, "{actual}");
     }
 }
 

@@ -74,6 +74,8 @@ pub(crate) struct RunFacts {
     pub(crate) has_transactions: bool,
     /// See [`has_unplanned_outage`].
     pub(crate) had_unplanned_outage: bool,
+    /// Whether the program has tried to commit a transaction after the check had aborted it.
+    pub(crate) resumes_transactions: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -126,6 +128,12 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         judgement.facts.push("However, the brokers were also unavailable outside of the fault.".to_owned());
         (judgement.verdict, judgement.advice) =
             (CheckVerdict::Undecided, vec!["The machine is probably overloaded.".to_owned()]);
+    }
+    // A sink like Flink's stores its open transaction in a checkpoint, and commits it after a restart. In production, that transaction
+    // would still be open then, so the check itself may have caused this loss.
+    if judgement.verdict == CheckVerdict::Failed && !is_complete && run.resumes_transactions {
+        judgement.facts.push("However, the program tried to commit a transaction that the check had aborted when the program ended. The check cannot judge a program that resumes its transactions.".to_owned());
+        (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
     }
     if let Some(reason) = &run.not_played {
         judgement
@@ -256,6 +264,11 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
         Some(_) if !is_complete && run.keeps_exiting => (Passed, "The program exited again after another restart.".to_owned()),
         Some(_) if !is_complete => (Passed, "Another restart did not complete the result.".to_owned()),
         Some(_) if run.fault == Some(Fault::RefusedWrites) => (Passed, "The program stopped, and completed its work after a restart.".to_owned()),
+        // Only commits were outstanding. If a restart does not bring them either, the program commits only after a number of records.
+        Some((_, Sample { missing: Some(0), is_fetched: true, .. })) => match run.last.commits {
+            Commits::AtEnd => (Undecided, "The result is complete, but the program committed the end of its input only after a restart. It may have hung after its last output, or given up its last commit.".to_owned()),
+            _ => return,
+        },
         Some((ending, _)) if ending.is_early() => (Undecided, "The result was complete only after a restart, but the program was not given the whole --timeout before.".to_owned()),
         Some((_, Sample { missing, .. })) => {
             let left = match missing {
