@@ -8,6 +8,7 @@ pub(crate) enum Fault {
     Crash(CrashPoint),
     Deploy,
     RefusedWrites,
+    SessionExpires,
     /// A scenario of the cluster.
     Cluster(Scenario),
 }
@@ -34,7 +35,7 @@ impl Fault {
         crashes
             .into_iter()
             .map(Self::Crash)
-            .chain([Self::Deploy, Self::RefusedWrites])
+            .chain([Self::Deploy, Self::RefusedWrites, Self::SessionExpires])
             .chain(scenarios.map(Self::Cluster))
     }
 
@@ -84,6 +85,10 @@ impl Fault {
             Self::RefusedWrites => (
                 "refused-writes",
                 "for 3 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry",
+            ),
+            Self::SessionExpires => (
+                "session-expires",
+                "the group removes the running program, as after a long pause, and refuses its commit",
             ),
             Self::Cluster(scenario) => (scenario.name(), scenario.description()),
         }

@@ -32,6 +32,8 @@ const STEP_TIME: Duration = Duration::from_millis(300);
 /// A burst that aims at a commit is spread over so many portions, because the time of that commit is only an estimate.
 const AIMED_PORTIONS: u32 = 6;
 const REFUSAL_TIME: Duration = Duration::from_secs(3);
+/// Long enough to remove a member from its group, and shorter than the request timeout of any client.
+const COMMIT_DELAY: Duration = Duration::from_secs(2);
 /// How long writes must be retried after SIGTERM.
 const RETRY_TIME: Duration = Duration::from_millis(1_500);
 
@@ -128,6 +130,7 @@ impl Run<'_> {
         let is_played = match fault {
             Fault::Cluster(scenario) => return self.play_scenario(scenario).await,
             Fault::RefusedWrites => self.refuse_writes().await?,
+            Fault::SessionExpires => self.expire_session().await?,
             Fault::Crash(_) | Fault::Deploy => {
                 self.stop_repeatedly(fault, stops).await?;
                 !stops.is_empty()
@@ -202,6 +205,22 @@ impl Run<'_> {
             is_played |= refusal.is_some();
         }
         Ok(is_played)
+    }
+
+    /// Removes the program from its groups while its commit is delayed, so that the coordinator refuses that commit.
+    ///
+    /// Libraries hide most other commit errors by retrying. This one reaches the program, which then gets its uncommitted records again
+    /// while it still has its buffers and its state.
+    async fn expire_session(&self) -> anyhow::Result<bool> {
+        let api =
+            if self.plan.profile.usage.commits { ApiKey::OffsetCommit } else { ApiKey::TxnOffsetCommit };
+        let delayed = self.hold(Intercept::on(api), InterceptAction::delay(COMMIT_DELAY)).await?;
+        let mut expired = 0;
+        for member in self.groups().await?.into_iter().flat_map(|group| group.members) {
+            expired += self.cluster.expire_client(&member.client_id).await?;
+        }
+        sleep(COMMIT_DELAY).await;
+        Ok(delayed.is_some() && expired > 0)
     }
 
     async fn stop_repeatedly(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<()> {

@@ -60,11 +60,13 @@ impl Profile {
         use CrashPoint::{
             AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
         };
-        use Fault::{Cluster, Crash, Deploy, RefusedWrites};
+        use Fault::{Cluster, Crash, Deploy, RefusedWrites, SessionExpires};
 
         let usage = &self.usage;
         Some(match fault {
-            Crash(_) | Deploy | RefusedWrites if !setting.can_compare => "there is no result to compare",
+            Crash(_) | Deploy | RefusedWrites | SessionExpires if !setting.can_compare => {
+                "there is no result to compare"
+            }
             Crash(AfterCommit | BeforeCommit) if !usage.commits => {
                 "the program commits no offsets outside of transactions"
             }
@@ -81,10 +83,14 @@ impl Profile {
             Cluster(Scenario::LostAcknowledgements) if !usage.awaits_acknowledgements => {
                 "the program writes with acks=0"
             }
-            Cluster(Scenario::CoordinatorDies) if !usage.commits && !usage.has_transactions => {
+            Cluster(Scenario::CoordinatorDies) | SessionExpires
+                if !usage.commits && !usage.has_transactions =>
+            {
                 "the program commits no offsets and uses no transactions"
             }
-            Cluster(Scenario::Rebalance) if !usage.has_group => "the program is in no consumer group",
+            Cluster(Scenario::Rebalance) | SessionExpires if !usage.has_group => {
+                "the program is in no consumer group"
+            }
             Cluster(Scenario::DeadBootstrapHost) if setting.has_fixed_address => {
                 "with --port, the program knows only one address"
             }
@@ -114,7 +120,7 @@ impl Profile {
             Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),
-            Fault::Cluster(_) | Fault::RefusedWrites => (1, 2, 5),
+            Fault::Cluster(_) | Fault::RefusedWrites | Fault::SessionExpires => (1, 2, 5),
         };
         self.startup_time * starts
             + self.commit_interval * commits

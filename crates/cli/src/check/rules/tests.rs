@@ -197,6 +197,7 @@ proptest! {
         for fault in Fault::all() {
             let applies = match fault.name() {
                 "rebalance" => has_group,
+                "session-expires" => has_group && (commits || has_transactions),
                 "coordinator-dies" => commits || has_transactions,
                 "unreplicated-leader-dies" | "lost-acknowledgements" => writes,
                 name if name.contains("write") => writes,
