@@ -73,6 +73,8 @@ COLLECTION = [
     sound("adds-time-and-id"),
     sound("announces-customers"),
     sound("splits-words"),
+    sound("joins-customers", [*FEED, "--preload", "customers=customers.txt"]),
+    sound("writes-avro", [*FEED, "--schema-registry"]),
     sound("deduplicates", RESET),
     sound("exits-after-refused-commit"),
     sound("listens-on-a-port"),
@@ -85,6 +87,7 @@ COLLECTION = [
     sound("gateway", DRIVE),
     faulty("auto-commits-async-work", "crash-after-commit", OBSERVE),
     faulty("leaves-a-lock-file", "crash-after-fetch"),
+    faulty("thread-dies-at-refused-commit", "session-expires"),
     faulty("commits-before-database", "crash-after-commit", OBSERVE),
     faulty("commits-before-overwriting", "crash-after-commit", OBSERVE),
     faulty("audits-with-acks-1", "unreplicated-leader-dies", [*FEED, "--topic", "audit:1"]),
@@ -108,6 +111,8 @@ FRAMEWORKS = [
     framework("streams"),
     framework("quix"),
     framework("kafkajs"),
+    # This hang is a race, so it cannot be a part of the collection.
+    faulty("hangs-in-librdkafka", "outage", EXACTLY_ONCE),
     framework("milena", "commit=processor"),
     *(framework(name, *change) for name in ["faststream", "faust", "kafka-go", "franz-go"] for change in [[], ["changed"]]),
 ]
@@ -143,7 +148,7 @@ def install(library):
             execute("mvn", "-q", "-B", f"-P{library}", f"-DoutputDirectory={home}", "dependency:copy-dependencies", cwd=HERE.parent / "frameworks")
         execute("javac", "-proc:none", "-cp", f"{home}/*", "-d", home, sources / f"{main}.java")
         options = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.io.tmpdir={dir}", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
-        return ["java", *options, "-cp", f"{home}:{home}/*", main], {}
+        return ["java", *options, "-cp", f"{home}/*:{home}", main], {}
     if library == "kafkajs":
         if not home.exists():
             shutil.copytree(HERE.parent / "clients/kafkajs", home)
@@ -176,6 +181,7 @@ def run_in(directory, service, command):
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     (directory / "orders.jsonl").write_text("".join(orders(service.orders)))
+    (directory / "customers.txt").write_text("".join(f"customer-{number} region-{number % 7}\n" for number in range(40)))
     variables = {**os.environ, **install(service.library)[1], "DATABASE": "shop.db", "PORT": str(free_port())}
     with open(directory / "report.txt", "w") as report:
         return subprocess.run(command, cwd=directory, env=variables, stdout=report, stderr=report).returncode
@@ -190,14 +196,14 @@ def check(service, args):
     code = run_in(directory, service, [milena(), "check", *options, "--", *install(service.library)[0], *service.arguments])
     runs = json.loads((directory / "report.json").read_text())["runs"] if code in [0, 1, 3] else []
     results = [f"{run['scenario']} {run['verdict']} ({run['missing']} missing)" for run in runs if run["verdict"] != "passed"]
-    is_right = code in [3, 1 if service.fault else 0] or (args.task == "frameworks" and code == 1)
+    is_right = code in ([0, 1, 3] if args.task == "frameworks" else [1 if service.fault else 0, 3])
     if args.task == "repeat":
         commands = [run["repeat"] for run in runs if run["verdict"] == "failed"][:1] * 5
         codes = [run_in(directory / str(number), service, ["sh", "-c", command]) for number, command in enumerate(commands)]
         results.append(f"failed again {codes.count(1)} times in 5")
         is_right = codes.count(1) >= 4
     seconds = time.monotonic() - started_at
-    print(f"{service.name:28} exit {code} {'' if is_right else 'WRONG':5} {seconds:4.0f} s  {', '.join(results)}", flush=True)
+    print(f"{service.name:30} exit {code} {'' if is_right else 'WRONG':5} {seconds:4.0f} s  {', '.join(results)}", flush=True)
     return code, is_right
 
 

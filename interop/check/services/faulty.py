@@ -118,6 +118,17 @@ def commits_after_transaction():
         commit(consumer)
 
 
+def hangs_in_librdkafka():
+    """Its loop is right, but the library can wait for ever for a coordinator that has left the metadata (librdkafka#5511)."""
+    consumer, writer = subscribe(), Writer({"transactional.id": "billing"})
+    writer.producer.init_transactions()
+    for batch in batches(consumer):
+        writer.producer.begin_transaction()
+        writer.copy(batch)
+        writer.producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30)
+        writer.producer.commit_transaction(30)
+
+
 def acks_1():
     transform(producer_settings={"enable.idempotence": False, "acks": 1})
 
@@ -178,6 +189,20 @@ def leaves_a_lock_file():
     os.mkdir(lock)
     transform()
     os.rmdir(lock)
+
+
+def thread_dies_at_refused_commit():
+    """An exception ends the thread of its consumer, but not the process."""
+
+    def work():
+        consumer, writer = subscribe(), Writer()
+        for batch in batches(consumer):
+            writer.copy(batch)
+            writer.flush()
+            consumer.commit(asynchronous=False)
+
+    threading.Thread(target=work).start()
+    stopping.wait()
 
 
 def hangs_after_a_timeout():

@@ -1,6 +1,5 @@
 """What the services of the collection share. An order is JSON with an id, a customer, an amount and some words."""
 
-import http.server
 import json
 import os
 import signal
@@ -98,6 +97,7 @@ def database(*tables):
 
 def serve(accept):
     """Listens on a fixed port, and responds with 200 when `accept` has returned."""
+    import http.server  # This import is slow, and a check starts each service about 50 times.
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):

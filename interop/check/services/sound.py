@@ -1,11 +1,13 @@
 """Services that lose nothing. The argument names one; ../run.py has the options of its check."""
 
 import json
+import os
+import struct
 import threading
 import time
 import uuid
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 from shop import SETTINGS, Writer, batches, commit, database, main, order, polls, serve, stopping, subscribe, transform
 
 
@@ -48,6 +50,32 @@ def announces_customers():
 def splits_words():
     """Writes many equal records on purpose, and uses the consumer protocol of KIP-848."""
     transform(lambda record: [(None, word) for word in order(record)["words"].split()], {"group.protocol": "consumer"})
+
+
+def joins_customers():
+    """Reads the whole table of customers at each start, before it takes any order."""
+    table, regions, finished = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}), {}, set()
+    table.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in range(3)])
+    while len(finished) < 3:
+        record = table.poll()
+        if not record.error():
+            customer, region = record.value().decode().split()
+            regions[customer] = region
+        elif record.error().code() == KafkaError._PARTITION_EOF:
+            finished.add(record.partition())
+    table.close()
+    transform(lambda record: [(record.key(), regions[order(record)["customer"]])])
+
+
+def writes_avro():
+    """Its records have a timestamp and no key, so they can be compared only after they are decoded."""
+    import urllib.request
+
+    schema = {"type": "record", "name": "Invoice", "fields": [{"name": name, "type": "double"} for name in ["id", "amount", "at"]]}
+    url, body = os.environ["SCHEMA_REGISTRY_URL"] + "/subjects/invoices-value/versions", json.dumps({"schema": json.dumps(schema)})
+    response = urllib.request.urlopen(urllib.request.Request(url, body.encode(), {"content-type": "application/json"}))
+    header = struct.pack(">bi", 0, json.load(response)["id"])
+    transform(lambda record: [(None, header + struct.pack("<ddd", order(record)["id"], order(record)["amount"], time.time()))])
 
 
 def deduplicates():
