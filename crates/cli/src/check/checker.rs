@@ -161,8 +161,13 @@ impl Checker {
 
     pub(super) async fn check_fault(&self, fault: Fault) -> anyhow::Result<RunOutcome> {
         let mut outcome = self.new_outcome(Some(fault));
-        let checked = self.run_fault(fault, &mut outcome).await;
-        undecided_on_error(checked, &mut outcome.judgement)?;
+        for _ in 0..self.setup.args.attempts {
+            let checked = self.run_fault(fault, &mut outcome).await;
+            undecided_on_error(checked, &mut outcome.judgement)?;
+            if outcome.judgement.verdict != Passed {
+                break;
+            }
+        }
         self.has_failed.fetch_or(outcome.judgement.verdict == Failed, Ordering::Relaxed);
         Ok(outcome)
     }

@@ -60,7 +60,7 @@ impl Collector {
             for record in stored {
                 let place = (record.partition, record.offset);
                 let output = match before.remove(&place) {
-                    // After a failover, an offset can hold another record.
+                    // After a failover, an offset can hold a different record.
                     Some((old, output)) if old == record => output,
                     _ => decode(self.decoder.as_ref(), &topic, &record).await,
                 };

@@ -85,7 +85,7 @@ async fn check(
         return Ok(());
     }
     let checker = Arc::new(checker);
-    let CheckArgs { scenarios, jobs, .. } = &checker.setup.args;
+    let CheckArgs { scenarios, jobs, attempts, .. } = &checker.setup.args;
     let mut unfinished = Vec::new();
     for fault in Fault::all()
         .filter(|fault| scenarios.is_empty() || scenarios.iter().any(|name| fault.is_selected_by(name)))
@@ -101,9 +101,8 @@ async fn check(
         }
     }
     let estimate = |faults: &[Fault]| {
-        HumanDuration(
-            faults.iter().map(|fault| checker.profile.estimate(*fault)).sum::<Duration>() / u32::from(*jobs),
-        )
+        let once: Duration = faults.iter().map(|fault| checker.profile.estimate(*fault)).sum();
+        HumanDuration(once * u32::from(*attempts) / u32::from(*jobs))
     };
     let (total, mut waiting) = (unfinished.len(), unfinished.clone().into_iter());
     if bar.is_hidden() && total > 1 {

@@ -11,6 +11,9 @@ use super::supervisor::times;
 use crate::html_report::{HtmlReport, HtmlRun};
 use crate::output::printable;
 
+/// A seed does not repeat the program's timing. With ten attempts, a mistake that shows in one run of five is found nine times in ten.
+const REPEAT_ATTEMPTS: u8 = 10;
+
 /// The content of `--json`.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct CheckOutcome {
@@ -134,7 +137,7 @@ impl fmt::Display for RunOutcome {
 
 /// Returns the command line `words` for a shell, with this seed, only this fault, and without the options that would overwrite a report.
 pub(super) fn repeat_command(words: &[String], fault: Option<&str>, seed: u64) -> String {
-    const REPLACED: [&str; 4] = ["--scenario", "--seed", "--json", "--html"];
+    const REPLACED: [&str; 5] = ["--attempts", "--scenario", "--seed", "--json", "--html"];
     let (options, program) =
         words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
     let (mut options, mut kept) = (options.iter(), Vec::new());
@@ -145,7 +148,7 @@ pub(super) fn repeat_command(words: &[String], fault: Option<&str>, seed: u64) -
             _ => kept.push(quote(word)),
         }
     }
-    kept.extend(fault.map(|name| format!("--scenario {name}")));
+    kept.extend(fault.map(|name| format!("--attempts {REPEAT_ATTEMPTS} --scenario {name}")));
     kept.push(format!("--seed {seed}"));
     kept.extend(program.iter().map(|word| quote(word)));
     kept.join(" ")
@@ -188,7 +191,7 @@ mod tests {
         let words: Vec<_> = words.split('|').map(str::to_owned).collect();
         assert_eq!(
             repeat_command(&words, Some("deploy"), 7),
-            r"milena check --observe 'echo '\''a'\''' --scenario deploy --seed 7 -- run --seed 2"
+            r"milena check --observe 'echo '\''a'\''' --attempts 10 --scenario deploy --seed 7 -- run --seed 2"
         );
     }
 }
