@@ -224,12 +224,14 @@ impl Checker {
         let mut second = RunOutcome::default();
         let run = self.run(plan, &mut second).await?;
         self.judge(&run, &mut second);
-        if second.judgement.verdict != Failed {
-            outcome.judgement.verdict = Undecided;
+        if second.judgement.verdict == Failed {
             outcome
                 .judgement
                 .facts
-                .push("The hang did not recur when the fault was played again.".to_owned());
+                .push("The program also failed when the fault was played again.".to_owned());
+        } else {
+            outcome.judgement.verdict = Undecided;
+            outcome.judgement.facts.push("A second run with this fault did not confirm the hang.".to_owned());
             outcome
                 .judgement
                 .advice

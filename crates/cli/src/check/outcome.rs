@@ -135,9 +135,9 @@ impl fmt::Display for RunOutcome {
     }
 }
 
-/// Returns the command line `words` for a shell, with this seed, only this fault, and without the options that would overwrite a report.
+/// Returns the command line `words` for a shell, with this seed, only this fault, and without the options that would overwrite its evidence.
 pub(super) fn repeat_command(words: &[String], fault: Option<&str>, seed: u64) -> String {
-    const REPLACED: [&str; 5] = ["--attempts", "--scenario", "--seed", "--json", "--html"];
+    const REPLACED: [&str; 6] = ["--attempts", "--scenario", "--seed", "--json", "--html", "--logs"];
     let (options, program) =
         words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
     let (mut options, mut kept) = (options.iter(), Vec::new());

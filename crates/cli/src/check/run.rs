@@ -137,7 +137,7 @@ impl Run<'_> {
         run.facts.had_unplanned_outage = has_unplanned_outage(&run.report.timeline);
         run.facts.resumes_transactions = self.supervisor.status().expired.transactions > 0
             && self.cluster.traffic().requests.late_transaction_commits > 0;
-        run.facts.has_transactions = run.profile.usage.has_transactions;
+        run.facts.usage = run.profile.usage.clone();
         Ok(FinishedRun { result: collector.result, notes: self.supervisor.notes(), ..run })
     }
 

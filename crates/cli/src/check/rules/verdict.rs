@@ -3,10 +3,12 @@
 use std::fmt;
 
 use milena_broker::report::{Finding, FindingKind, Timeline};
+use milena_broker::scenario::Scenario;
 use serde::Serialize;
 
 use super::completion::{Commits, Ending, Sample};
 use super::difference::{Difference, Source, SourceDifference};
+use super::plan::Usage;
 use crate::args::fault::{CrashPoint, Fault};
 use crate::output::count;
 
@@ -71,7 +73,7 @@ pub(crate) struct RunFacts {
     pub(crate) before_restart: Option<(Ending, Sample)>,
     /// Whether the program has exited by itself during the last wait.
     pub(crate) keeps_exiting: bool,
-    pub(crate) has_transactions: bool,
+    pub(crate) usage: Usage,
     /// See [`has_unplanned_outage`].
     pub(crate) had_unplanned_outage: bool,
     /// Whether the program has tried to commit a transaction after the check had aborted it.
@@ -107,7 +109,8 @@ impl Judgement {
             if finding.is_guess { &mut advice } else { &mut self.facts }.extend(finding.cause.clone());
             advice.extend(finding.advice.clone());
             let advice = advice.join(" ");
-            if !advice.is_empty() && !self.advice.contains(&advice) {
+            // Under a failure, advice on a harmless finding would be mistaken for the cure.
+            if verdict == self.verdict && !advice.is_empty() && !self.advice.contains(&advice) {
                 self.advice.push(advice);
             }
         }
@@ -292,6 +295,9 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
         (_, Some(Fault::Deploy)) if is_loss => {
             "The program probably commits or drops unfinished work when it shuts down. Finish the work and flush the producer before the last commit."
         }
+        (_, Some(Fault::SessionExpires | Fault::Cluster(Scenario::Rebalance))) if is_loss => {
+            "The program probably commits or drops unfinished work when its partitions are revoked. In the revocation callback, commit only the work that is finished."
+        }
         (Source::Topic(..), Some(Fault::RefusedWrites | Fault::Cluster(_))) if is_loss => {
             "The program probably goes on after a failed write. Check the result of each write, and retry or exit before its input is committed."
         }
@@ -302,12 +308,12 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
             "The program probably repeats work that is not idempotent when a record is redelivered. Use a unique key, or store the offset in the same database transaction as the result."
         }
         (_, Some(Fault::Crash(CrashPoint::BeforeCommit | CrashPoint::AfterTransaction)))
-            if run.has_transactions && part.unexpected.is_empty() =>
+            if run.usage.has_transactions && run.usage.commits && part.unexpected.is_empty() =>
         {
             "The program probably commits its offsets outside of its transaction. Send them to the transaction instead."
         }
-        _ if run.has_transactions => {
-            "The program's offsets or its state are probably not committed and rolled back together with its transaction."
+        _ if run.usage.has_transactions => {
+            "The program probably keeps state or a position that is not rolled back with its transaction. If it reads its own topics, it could also be reading aborted records."
         }
         _ => {
             "The program probably processes redelivered records a second time, or loses state that it keeps in memory. That needs exactly-once processing: commit the output, the state and the offsets in one transaction. If only a field differs that does not matter, use --ignore-field."
