@@ -277,7 +277,7 @@ fn check_19_hang_fails_only_if_it_is_proven() {
 }
 
 #[test]
-fn check_20_loss_is_undecided_if_the_check_has_aborted_a_resumed_transaction() {
+fn check_23_loss_is_undecided_if_the_check_has_aborted_a_resumed_transaction() {
     let run = RunFacts { resumes_transactions: true, ..finished() };
     for (actual, expected) in [("a=1 b=2", Undecided), ("a=1 b=2 c=3", Passed), ("a=1 b=2 c=3 d=4", Failed)] {
         assert_eq!(verdict(&run, actual, &Guarantee::default()), expected, "{actual}");
