@@ -133,7 +133,7 @@ impl Sender {
         }
     }
 
-    /// Fails the records for partitions that no longer exist because their topic was recreated, because waiting cannot help them
+    /// Fails the records for partitions that no longer exist because their topic was recreated. Waiting cannot help them
     /// (behaviour metadata_72).
     ///
     /// With the same id, a missing partition means outdated metadata, because a topic never loses partitions. A batch in flight fails only
