@@ -34,7 +34,9 @@ Kafka 4.4.0. Each run is a new process and includes its startup time, which cost
 its records are read back and counted.
 
 Each figure is the median of at least three rounds. Outside the main cases, we stop measuring a peer early if another peer is 1.5 times as good
-in every figure. The *spread* shows how noisy a comparison is: it is the range of a client's results, averaged over the two clients.
+in every figure. The *spread* shows how noisy a comparison is. It is the range of Milena's results and that of the best peer's, averaged.
+
+The sections were measured at different times:
 ";
 
 const LOSSES: &str = "
@@ -50,17 +52,17 @@ every round, or by more than the spread.
 const COMPARISON: &str = "
 ## Milena and the best peer
 
-Each case has the medians of Milena, and of the best peer for that figure. **Bold** is a peer that is ahead in every round, or by more than the spread.
-In the cases with `embedded` or `no group`, franz-go and confluent are the only peers.
+The table compares Milena's median with that of the best peer in each case. **Bold** marks a peer that is ahead in every round, or by more
+than the spread. In the cases with `embedded` or `no group`, franz-go and confluent are the only peers.
 
 | case | figure | Milena | best peer | CPU µs/record: Milena | best peer |
 |---|---|---:|---:|---:|---:|
 ";
 
 const DETAILS: &str = "
-The sections below have the main cases in full. A cell has the median, and in the first two columns also the range. Ratios are calculated
-within each round. `drop-in` is librdkafka's program on [Milena's rdkafka package](from-rdkafka.md#keep-your-code).
-The other cases are in `docs/dev/measurements.md`, and `bench/README.md` says how to repeat them.
+The sections below show the main cases in full. Each cell gives the median, and the first two figures of a row also give the range. Ratios
+are calculated within each round. `drop-in` is the same program as `librdkafka`, but built with [Milena's rdkafka
+package](from-rdkafka.md#keep-your-code). The other cases are in `docs/dev/measurements.md`, and `bench/README.md` says how to repeat them.
 ";
 
 const TARGETS: &str = "# Targets and measurements

@@ -21,10 +21,15 @@ use crate::workload::{Cluster, Contestant, ROUNDS, Topic, Workload};
 pub const ONE_LOOP: Section = Section {
     name: "dead-host",
     title: "A host dies",
-    text: "Each producer sends 150 records/s to 6 partitions in turn. After 10 s the host that leads two of them dies: its packets vanish, and its process
-stands still. The other four have no replica there. A probe watches when Kafka moves the leaders. A record that is lost or twice in the log fails the run.
-A round has one fault for Milena's clients, and one for all peers. All have their default timeouts, except `tuned` with 2 s for requests and connections.
-The other cases repeat a call every 20 ms. The host also coordinates their group and their transactions, and the consumers wait for a producer.",
+    text: "Each producer sends 150 records/s to 6 partitions in turn. After 10 s, the host that leads two of the partitions dies: its packets vanish,
+and its process is frozen. The other four partitions have no replica on that host. A separate client records when Kafka moves the leaders. A
+run fails if a record is lost or duplicated.
+
+In each round, Milena's clients run together through one such failure, and all peers run together through another. All use their default
+timeouts, except that `tuned` peers allow 2 s for requests and connections.
+
+The rows for consumers, transactions and admin calls repeat their call every 20 ms. The dead host is also their group and transaction
+coordinator. The consumers read from a live producer, so their wait includes its failover.",
     columns: &[
         ("late_s", "wait beyond the leader change, s"), ("worst_s", "longest wait, s"), ("moved_s", "leaders moved after, s"),
         ("err", "failed"),
@@ -47,7 +52,8 @@ partitions, and one 1,000/s to those of the dead host. The programs end with rec
 pub const FIRST_ACK: Section = Section {
     name: "first-ack",
     title: "A dead bootstrap host",
-    text: "From a new producer in a new process to its first acknowledgement. The dead host is the first, second and third bootstrap address in turn.",
+    text: "We measure the time from creating a producer in a new process to its first acknowledgement. One of the three bootstrap addresses is dead,
+and we try it in each position of the list.",
     columns: &[("ms", "ms")],
     has_plot: false,
     run: first_ack,

@@ -22,8 +22,9 @@ use crate::workload::{ROUNDS, Workload, unique_name};
 pub const START: Section = Section {
     name: "broker-start",
     title: "The embedded broker: start",
-    text: "From nothing to three brokers, a topic with three replicas, and an acknowledged record. Kafka's time includes formatting its storage, and
-its JVMs have options for a quick start. In the last case the cluster is running, and a client starts and logs in.",
+    text: "We measure the time to start three brokers, create a topic with three replicas, and get a record acknowledged. Kafka's time includes
+formatting its storage, and its JVMs use options for a quick start. In the last case, the cluster is already running, and we measure only
+how long a client takes to start and log in.",
     columns: &[("ms", "ms to the first acknowledgement")],
     has_plot: false,
     run: start,

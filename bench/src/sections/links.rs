@@ -20,10 +20,12 @@ use crate::workload::{Cluster, Contestant, ROUNDS, Topic, Workload};
 pub const LONG: Section = Section {
     name: "links",
     title: "Links",
-    text: "A proxy adds 50 ms to each round trip. It has no limit and holds up to 512 MiB of responses, so socket buffers matter less than on a real link.
-Records have 1 kB, and those to read are in batches of 16. The time counts from the first Fetch or Produce request. Slow rows get fewer records.
-Milena has its defaults, and so have the peers, without compression. `tuned` consumers fetch 32 MiB. `tuned` producers have batches of 1 MB,
-large buffers, and requests of at least 8 MiB where that is a setting.",
+    text: "A proxy adds 50 ms to each round trip. It does not limit the bandwidth, and buffers up to 512 MiB of responses, so socket buffers matter
+less than on a real link. Each record is 1 kB, and the consumers read batches of 16 records. The time is measured from the first Fetch or
+Produce request. Slow clients are given fewer records, to keep their runs short.
+
+All clients use their default settings, without compression. In the rows with `tuned`, consumers fetch 32 MiB, and producers use batches of
+1 MB, large buffers, and requests of at least 8 MiB if they have a setting for that.",
     columns: &[("mb_per_s", "MB/s"), ("rss_mb", "peak MiB"), ("records", "records")],
     has_plot: true,
     run: long_link,
@@ -32,8 +34,9 @@ large buffers, and requests of at least 8 MiB where that is a setting.",
 pub const ROUND_TRIPS: Section = Section {
     name: "round-trips",
     title: "Links: round trips at the start",
-    text: "A new process with its defaults, behind the same proxy. It counts the requests that were each sent after the response to the one before.
-The time is from the first connection. TCP's handshakes are not delayed. Groups are classic, except that of confluent.",
+    text: "A new client with default settings starts behind the same proxy. We count its sequential round trips, so requests that are in flight
+together count as one. The time is measured from the first connection, and TCP handshakes are not delayed. All groups except confluent's use
+the classic protocol.",
     columns: &[("round_trips", "round trips"), ("ms", "ms")],
     has_plot: false,
     run: round_trips,
@@ -42,10 +45,12 @@ The time is from the first connection. TCP's handshakes are not delayed. Groups 
 pub const NARROW: Section = Section {
     name: "narrow-links",
     title: "Links: narrow and broken",
-    text: "All runs are side by side, each with its own proxy, and are stopped after 135 s. On a narrow link, a client has the records for 60 s at once.
-The share is that of the values, from the first Fetch or Produce request. The falling link carries 4 of 8 MB without a limit, at 2,000 records/s.
-`tuned` consumers fetch 128 KiB, and `tuned` producers wait 110 s for a response. In the last case all packets to the broker's address vanish,
-and 2 s later `/etc/hosts` has a new address for its name. The JVM and Go keep their own caches of names.",
+    text: "All clients run at the same time, each with its own proxy, and are stopped after 135 s. On a slow link, a client starts with a backlog that
+the link needs 60 s to carry. The *share of the link* is the fraction of the bandwidth that carries record values, measured from the first
+Fetch or Produce request. `tuned` consumers fetch 128 KiB, and `tuned` producers wait 110 s for a response.
+
+In the first case, a producer sends 8 MB at 2,000 records/s, and the link drops to 50 kB/s after the first 4 MB. In the last case, all
+packets to the broker's address vanish, and 2 s later its host name gets a new address in `/etc/hosts`. The JVM and Go cache such lookups.",
     columns: &[
         ("link_share", "share of the link"), ("resumed_s", "continues after the new address, s"),
         ("failed", "records not delivered"), ("unfinished", "stopped or crashed"),

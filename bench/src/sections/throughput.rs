@@ -14,10 +14,12 @@ use crate::workload::{Cluster, Contestant, ROUNDS, Workload};
 pub const PRODUCE: Section = Section {
     name: "produce",
     title: "Produce",
-    text: "The base case: values of 100 B, no compression, one sending loop, one broker, 6 partitions, acks=all, idempotence, linger 5 ms.
-The programs take the latency of each record, which is part of their CPU time. Milena has its defaults. franz-go and librdkafka may buffer
-500,000 records, which is most of their memory. Java's memory includes 16 B for each latency. franz-go reuses its records.
-Java and krafka get batches of 256 KiB, and confluent the 1 MiB of its own performance test. librdkafka reports by callback, unless the row says `future`.",
+    text: "In the base case, one loop sends uncompressed values of 100 B to 6 partitions on one broker, with acks=all, idempotence and a linger time of
+5 ms. The programs also measure the latency of each record, and their CPU time includes that work.
+
+Milena uses its default settings. franz-go and librdkafka may buffer 500,000 records, which accounts for most of their memory, and Java's
+memory includes 16 B for each measured latency. franz-go reuses its record objects. The batch size is 256 KiB for Java and krafka. For
+confluent it is 1 MiB, as in its own performance test. librdkafka reports deliveries through a callback, unless the row says `future`.",
     columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("broker_cpu_us", "broker's CPU µs/record"), ("rss_mb", "peak MiB"), ("records", "records")],
     has_plot: true,
     run: |bench| {
@@ -31,11 +33,13 @@ Java and krafka get batches of 256 KiB, and confluent the 1 MiB of its own perfo
 pub const CONSUME: Section = Section {
     name: "consume",
     title: "Consume",
-    text: "All clients read the same topic of the base case from its beginning. A member joins a new classic group with auto-commit, and its time
-includes the join. librdkafka polls, unless the row says `stream`. It has fetch.queue.backoff.ms=10, and by default checks no checksums.
-confluent's group has KIP-848's protocol, its only one. It polls 10,000 records at a time, and krafka all that it has. franz-go has pools for its records.
-Milena has written the topic at full speed, in batches of up to 1 MB, unless the case says otherwise.
-The programs read only the length of each value. `borrowed` is `for_each_borrowed`.",
+    text: "All clients read the same topic from its beginning, and look only at the length of each value. Milena has filled the topic at full speed
+with the records of the base case, in batches of up to 1 MB unless the case says otherwise. A group member joins a new group with
+auto-commit, and its time includes the join. The groups use the classic protocol, except that confluent supports only KIP-848.
+
+librdkafka uses `poll`, unless the row says `stream`. It runs with fetch.queue.backoff.ms=10, and by default verifies no checksums. A poll
+returns up to 10,000 records with confluent, and all buffered records with krafka. franz-go takes its records from pools. In the rows with
+`borrowed`, Milena uses `for_each_borrowed`.",
     run: |bench| {
         let (cluster, workload) = (kafka(bench, 1)?, Workload::new(bench.scaled(5_000_000)));
         let mut contestants = with_drop_in("stream", &["--mode", "stream"]);
@@ -113,9 +117,9 @@ pub const CODECS_AND_PARTITIONS: Section = Section {
 pub const PRODUCTION: Section = Section {
     name: "production",
     title: "Produce to three brokers",
-    text: "Kafka as it runs in production: three brokers, three replicas of each of 6 partitions, acks=all and idempotence. The records have one of
-a million keys, and values of 100 B of JSON, compressed with lz4. Each client first has a run that does not count, to warm the brokers up.
-The broker's CPU is that of all three. The programs of the other peers cannot set keys.",
+    text: "This case resembles production: three brokers, 6 partitions with three replicas, acks=all and idempotence. Each record has one of a million
+keys and a JSON value of 100 B, and batches are compressed with lz4. Each client first makes an unmeasured run to warm the brokers up. The
+brokers' CPU time is the sum of all three. Some peers are missing because our programs for them cannot set keys.",
     run: production,
     ..PRODUCE
 };
