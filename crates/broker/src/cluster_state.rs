@@ -47,8 +47,8 @@ impl ClusterState {
     pub fn partition(&self, topic: &str, number: i32) -> Option<&PartitionRegistration> {
         self.topics.get(topic)?.partition(number)
     }
-    /// Whether the replica is assigned to `broker`. A broker that has it anyway must delete it: it was offline when the replica was moved
-    /// or the topic was deleted.
+    /// Whether the replica is assigned to `broker`. A broker must delete a log that is not assigned to it. Such a log remains if the broker
+    /// was offline when the replica was moved or the topic was deleted.
     pub fn assigns(&self, topic: &str, id: Uuid, number: i32, broker: i32) -> bool {
         let topic = self.topics.get(topic).filter(|topic| topic.id == id);
         let partition = topic.and_then(|topic| topic.partition(number));

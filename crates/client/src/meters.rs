@@ -71,7 +71,8 @@ impl Drop for CallTimer<'_> {
     }
 }
 
-/// Measures the turns of the driver. The runtime knows how long the thread has worked, including the tasks of the connections.
+/// Measures the iterations ("turns") of the driver's event loop. The runtime knows how long the thread has worked, including the tasks of
+/// the connections.
 pub(crate) struct DriverMeter {
     metrics: Arc<ClientMetrics>,
     runtime: tokio::runtime::RuntimeMetrics,

@@ -56,7 +56,7 @@ impl ControlClient {
     /// Waits for the next response. Cancel-safe.
     ///
     /// # Errors
-    /// The connection has failed, or the result is no `T`. The inner error is that of the request.
+    /// The connection has failed, or the result is not a `T`. The inner error means that the request itself has failed.
     pub async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<Result<T, ControlError>> {
         let mut fields = self.read_line().await?;
         fields.remove("id");

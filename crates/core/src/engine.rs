@@ -56,7 +56,8 @@ pub enum Command {
         frame: Frame,
         /// Report [`Event::Transmitted`] when the frame is written. This is for requests without a response (acks=0).
         notify: bool,
-        /// Whether the request is a part of the handshake. Until another request is sent, the driver accepts only small responses.
+        /// Whether the request is a part of the handshake. Until the first request after the handshake is sent, the driver accepts only
+        /// small responses.
         is_handshake: bool,
     },
     /// Continue the login of a connection. Only for clients with SASL.
@@ -99,12 +100,13 @@ pub enum Event {
         /// The response with its header, without the length field.
         frame: Bytes,
     },
-    /// The first frame with `notify` is completely written.
+    /// The oldest pending frame that was sent with `notify` has been written completely.
     Transmitted {
         /// The connection.
         connection: ConnectionId,
     },
-    /// A slow link still moves bytes: a part of a response has arrived, or the peer has received bytes that had to wait.
+    /// A slow link still moves bytes: a part of a response has arrived, or the peer has received bytes that were queued in the socket's
+    /// send buffer.
     Progressed {
         /// The connection.
         connection: ConnectionId,

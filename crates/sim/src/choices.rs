@@ -149,7 +149,7 @@ impl Forced {
     }
 }
 
-/// The choices of a seed. Clones share the list of the choices that were made.
+/// The random decisions that a seed makes, such as which features and faults are on. Clones share the list of the choices that were made.
 #[derive(Clone)]
 pub struct SeedChoices {
     seed: u64,

@@ -74,7 +74,7 @@ pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<BTreeMap<TopicPa
     Ok(offsets)
 }
 
-/// Returns the lines after version and count of a checkpoint of version 0. Their number must match the count.
+/// Returns the entries of a checkpoint file: the lines after the version, which must be 0, and the entry count, which must match.
 pub(crate) fn read_checkpoint(fs: &dyn FileSystem, path: &Path) -> Result<Vec<String>> {
     let Some(text) = read_text(fs, path)? else { return Ok(Vec::new()) };
     let mut lines = text.lines();

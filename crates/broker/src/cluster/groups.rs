@@ -138,7 +138,7 @@ impl EmbeddedCluster {
         Ok(status)
     }
 
-    /// Removes the members with this `client.id` from their groups, as if their sessions had timed out. Returns their number.
+    /// Removes the members with this `client.id` from their groups, as if their sessions had timed out. Returns how many were removed.
     ///
     /// # Errors
     /// Like [`groups`](Self::groups).

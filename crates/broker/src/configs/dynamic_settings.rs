@@ -14,11 +14,12 @@ pub(crate) type SettingValues = BTreeMap<String, String>;
 
 pub(super) static NO_SETTINGS: SettingValues = BTreeMap::new();
 
-/// What a setting belongs to. The settings of a topic are part of the topic, so that they are created and deleted with it.
+/// What a setting belongs to. There is no variant for topics: their settings are stored in the topic's own state, so that they are created
+/// and deleted with it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SettingResource {
-    /// The pattern of ACLs, with the codes of Kafka's protocol.
+    /// The resource pattern that a set of ACLs applies to. The two types are stored as their numeric codes in Kafka's protocol.
     Acl { resource_type: i8, pattern_type: i8, name: String },
     /// One broker, or with `None` the defaults of all brokers.
     Broker(Option<i32>),

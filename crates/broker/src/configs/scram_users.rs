@@ -12,7 +12,8 @@ const DECOY_KEY: &str = "scram.decoy.key";
 impl DynamicSettings {
     /// Sets the credential of a user. `None` removes it.
     pub(crate) fn set_credential(&mut self, user: &str, hash: Hash, credential: Option<&ScramCredential>) {
-        // The secret that hides which users exist is created with the first user, because there is nothing to hide before that.
+        // Unknown users get decoy credentials, so that a login does not reveal which users exist. Create the key for them with the first
+        // user.
         if self.get(&SettingResource::ClusterSecrets, DECOY_KEY).is_none() {
             self.set(&SettingResource::ClusterSecrets, DECOY_KEY, Some(random_text()));
         }

@@ -3,7 +3,7 @@
 //! - With acks=all, the response waits until the high watermark has passed the records, at most `timeout_ms`. Later requests of the
 //!   connection are processed meanwhile.
 //! - Sequence numbers are checked. A repeated batch is acknowledged again with its original offsets.
-//! - All records are validated, also in compressed batches (Kafka: `LogValidator`). The batch is then stored unchanged, except for the
+//! - All records are validated, even in compressed batches (Kafka: `LogValidator`). The batch is then stored unchanged, except for the
 //!   largest timestamp in its header, unless the topic's `compression.type` names another codec.
 //! - Topic ids are supported in version 13, and the current leader in the response from version 10 (KIP-951).
 //! - Versions 0 to 2 close the connection, as in Kafka 4, although ApiVersions lists them.

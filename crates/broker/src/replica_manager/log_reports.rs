@@ -46,7 +46,7 @@ pub(crate) struct LeaderlessLog {
     pub(crate) start_offset: i64,
     /// The log end offset.
     pub(crate) end_offset: i64,
-    /// The high watermark. After a crash, it is that of the last checkpoint.
+    /// The high watermark. After a crash, it comes from the last checkpoint.
     pub(crate) high_watermark: i64,
     /// Size of all segments in bytes.
     pub(crate) size: u64,

@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// How long a request waits for memory before the broker closes connections that use memory and make no progress.
 pub(crate) const RESERVATION_GRACE_PERIOD: Duration = Duration::from_secs(1);
-/// How long a client that uses memory may then read or send nothing. Longer than a good network needs to retransmit a packet.
+/// After the grace period, a client that holds memory is disconnected if it transfers nothing for this long. That is longer than a good
+/// network needs to retransmit a packet.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_millis(250);
 /// Minimum average transfer rate, in bytes per second, of a client that uses memory, after [`RESERVATION_GRACE_PERIOD`].
 const MIN_CLIENT_RATE: usize = 8 << 20;
@@ -95,8 +96,8 @@ impl ClientMemory {
         }
     }
 
-    /// Reserves the free part of `wanted`, from the memory for large requests. Uses the memory for small requests if that has more, and the
-    /// request is small.
+    /// Reserves as much of `wanted` as is free, without waiting. It uses the memory for large requests, and falls back to the memory for
+    /// small requests if too little is left.
     pub(crate) fn reserve_free(self: &Arc<Self>, wanted: usize) -> MemoryReservation {
         let modest = wanted.min(self.small_limit);
         let is_small = self.large.free.available_permits() < modest;

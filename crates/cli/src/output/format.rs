@@ -81,7 +81,7 @@ impl Format {
             .any(|part| matches!(part, Part::Payload | Part::PayloadLength | Part::PayloadLengthBinary))
     }
 
-    /// Writes one record. A length is that of the printed bytes, so that `%R%s` also frames JSON.
+    /// Writes one record. A length placeholder counts the printed bytes, so that `%R%s` also frames JSON.
     ///
     /// # Errors
     /// An error of `out`.

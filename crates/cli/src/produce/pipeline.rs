@@ -144,7 +144,7 @@ impl<'a> Pipeline<'a> {
         End { totals: self.totals, commits: None, interrupted, error }
     }
 
-    /// Sends lines until a limit or the end of the input. Returns their number.
+    /// Sends lines until a limit or the end of the input. Returns how many were sent.
     pub(super) async fn send_lines(
         &mut self,
         to: Destination<'_>,

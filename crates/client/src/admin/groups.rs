@@ -149,9 +149,9 @@ pub struct MemberDescription {
 }
 
 impl Admin {
-    /// Returns the groups that each broker coordinates. A dead broker has an error, and the others still have their groups.
+    /// Returns the groups that each broker coordinates. The result has an entry for each broker, so a dead broker fails only its own entry.
     ///
-    /// Each group is listed once. While its coordinator moves, two brokers report it, and it is listed with the lower id.
+    /// Each group is listed once. While its coordinator moves, two brokers report it, and it is listed under the broker with the lower id.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
@@ -195,7 +195,8 @@ impl Admin {
         ))
     }
 
-    /// Removes all members of a group. The items are instance ids of static members, and member ids of others. A running member joins again.
+    /// Removes all members of a group. The keys of the result are instance ids for static members, and member ids for all others. A running
+    /// member joins again.
     pub fn remove_all_members_from_group(&self, group: &str) -> AdminRequest<PerItem<String, ()>> {
         let group = group.to_owned();
         AdminRequest::new(self, async move |call: Call| {

@@ -1,8 +1,8 @@
 //! [`CircuitBreaker`]: limits the calls that reach a dependency while it is down.
 //!
-//! A processor does not know which dependency a record needs. The one database of the service may be down, or only that of one tenant.
-//! The breaker tells these cases apart by a single sign: in the second one, some calls still succeed. So any success closes it, and
-//! while it is closed, it limits only the retries of the records that have met an outage.
+//! A processor does not know which dependency a record needs. The one database of the service may be down, or only that of one tenant. The
+//! breaker tells these cases apart by a single sign: in the second one, some calls still succeed. So any success closes it, and while it is
+//! closed, it limits only the retries of the records that ran into an outage.
 //!
 //! A dead tenant can have hundreds of records in a row. If 20 of them were enough to restrict the calls again, each healthy record among
 //! them would need a lucky probe. So when a dependency has answered a probe, the breaker tolerates many more outages, until a record that
@@ -33,9 +33,9 @@ const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BreakerState {
     Closed,
-    /// Many calls in a row have met an outage, but another one has succeeded a moment ago. A refused connection fails within
-    /// microseconds, so thousands of calls would be made before that success is old enough to open the breaker. Therefore the
-    /// partitions whose last call has met an outage already get only probes, while the others continue.
+    /// Many calls in a row ran into an outage, but another one has succeeded a moment ago. A refused connection fails within microseconds,
+    /// so thousands of calls would be made before that success is old enough to open the breaker. Therefore the partitions whose last call
+    /// ran into an outage already get only probes, while the others continue.
     Opening,
     /// Only probes start.
     Open,

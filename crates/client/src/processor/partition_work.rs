@@ -104,7 +104,7 @@ struct Lanes {
 struct LaneQueue {
     last: Place,
     work: LaneWork,
-    /// Whether its first record has met an outage.
+    /// Whether its first record has run into an outage.
     is_unavailable: bool,
 }
 

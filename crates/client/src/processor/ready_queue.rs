@@ -58,7 +58,7 @@ struct ReadyPartition {
     /// The records for each kind of call.
     places: [VecDeque<Place>; KINDS.len()],
     running: [usize; KINDS.len()],
-    /// Whether a call has met an outage since the partition's last success.
+    /// Whether a call has run into an outage since the partition's last success.
     is_failing: bool,
     /// The untried records that probes have taken while the breaker was open.
     samples: u32,

@@ -239,8 +239,8 @@ impl Producer {
     /// Dropping the future only ends the wait.
     ///
     /// # Errors
-    /// Some of these records were not delivered. The text contains their number and the error of the first
-    /// one. Records that have failed before this call do not count: their [`Delivery`] or [`close`](Self::close) returns the error.
+    /// Some of these records were not delivered. The message says how many, and includes the error of the first one. Records that have
+    /// failed before this call do not count: their [`Delivery`] or [`close`](Self::close) returns the error.
     pub async fn flush(&self) -> Result<()> {
         if self.clock.process.is_forked() {
             return Err(fork_error(true));
@@ -254,8 +254,8 @@ impl Producer {
     /// wait in [`send`](Self::send) get an error. If this future is dropped, the producer closes in the background.
     ///
     /// # Errors
-    /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not awaited. The text contains their number
-    /// and the first error.
+    /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not awaited. The message says how many, and
+    /// includes the first error.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         if self.clock.process.is_forked() {
             return Err(fork_error(true));

@@ -121,8 +121,8 @@ impl Deliveries {
         Self::default()
     }
 
-    /// After an error of [`Producer::send_all`](crate::Producer::send_all): returns the deliveries of the records that were queued
-    /// before the refused one. Their number is the index of that record.
+    /// After an error of [`Producer::send_all`](crate::Producer::send_all): returns the deliveries of the records that were queued before
+    /// the refused one. The number of these deliveries is the index of that record.
     ///
     /// None if no record was queued, and after the first call with this error or a clone of it.
     pub fn take_from(error: &Error) -> Option<Self> {

@@ -45,7 +45,7 @@ impl Undelivered {
 
 /// Failed records whose [`Delivery`](super::Delivery) was dropped before its result was read, by topic.
 ///
-/// Their number may be slightly off when deliveries are dropped in the moment in which their batch fails.
+/// The count may be slightly off when deliveries are dropped in the moment in which their batch fails.
 #[derive(Debug, Default)]
 pub(crate) struct UnseenFailures {
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,

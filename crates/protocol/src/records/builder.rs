@@ -422,7 +422,7 @@ fn header_size(header: &Header<'_>) -> usize {
     varint::size(header.key.len() as i64) + header.key.len() + nullable_size(header.value)
 }
 
-/// Appends the bytes that `write` puts at the start of an array of `N` zeros. `write` returns their number.
+/// Appends the bytes that `write` puts at the start of an array of `N` zeros. `write` returns how many it has written.
 ///
 /// The bytes are written directly to the buffer. An array on the stack would be slower: the CPU would have to wait for the single stores
 /// before it could copy them with one wide load.

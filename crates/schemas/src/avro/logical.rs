@@ -127,7 +127,8 @@ impl Logical {
         }
     }
 
-    /// `size` is that of a `fixed`. Returns `None` if the text is invalid or digits would be lost.
+    /// Converts text to bytes. `size` is the length if the type is a `fixed`. Returns `None` if the text is invalid or digits would be
+    /// lost.
     pub(super) fn parse_bytes(self, text: &str, size: Option<usize>) -> Option<Vec<u8>> {
         match self {
             Self::Decimal { precision, scale } => {

@@ -32,7 +32,7 @@ pub(super) struct RustEnum {
     pub(super) has_catch_all: Option<bool>,
 }
 
-/// Repeats `read` until it has met no unknown variant.
+/// Repeats `read` until it completes without finding an unknown variant.
 #[inline]
 pub(super) fn with_probes<T>(read: impl Fn() -> Result<T>) -> Result<T> {
     loop {

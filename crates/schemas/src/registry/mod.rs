@@ -202,7 +202,7 @@ impl SchemaRegistry {
         })
     }
 
-    /// Deletes a version, or all versions of a subject, and returns their numbers.
+    /// Deletes a version, or all versions of a subject, and returns their version numbers.
     ///
     /// After a soft delete, records with these schemas can still be read. `permanent` removes them, even if they are soft-deleted already.
     ///

@@ -35,7 +35,8 @@ const MAX_BUFFERED_BYTES: usize = 128 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// The accepted content types; the first is the default. A browser needs a CORS preflight request to send any of them to another site.
+/// The accepted content types; the first is the default. A web page cannot send any of them to another site without a CORS preflight, which
+/// protects against cross-site request forgery.
 const MEDIA_TYPES: [&str; 4] = [
     "application/vnd.schemaregistry.v1+json",
     "application/vnd.schemaregistry+json",

@@ -39,7 +39,7 @@ const NAME: &str = "schema registry";
 pub trait ClusterBuilderExt: Sized {
     /// Starts a schema registry with the brokers, at their address and a port that the system chooses.
     ///
-    /// It keeps its schemas in the topic `_schemas`. It has no TLS and no login, also in a secured cluster.
+    /// It keeps its schemas in the topic `_schemas`. It has no TLS and no login, even in a secured cluster.
     #[must_use]
     fn schema_registry(self) -> Self {
         self.schema_registry_at(0)

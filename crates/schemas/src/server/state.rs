@@ -104,7 +104,8 @@ impl State {
         *self = Self { last_id: self.last_id, ..Self::default() };
     }
 
-    /// Returns the record for a permanent delete, after which compaction can remove the version with the highest id.
+    /// Returns a record that preserves the highest schema id. A permanent delete writes it, because compaction may then remove the version
+    /// with that id.
     pub(super) fn last_id_record(&self) -> NewRecord {
         Key::Noop { subject: Some("milena.last.id".to_owned()) }.record(Some(self.last_id.into()))
     }
@@ -117,7 +118,8 @@ impl State {
     ) -> Result<(), Box<dyn std::error::Error>> {
         let size = key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD;
         let key = serde_json::from_slice(key)?;
-        // Only records of another writer can exceed this. The topic may be of any size.
+        // Our own writes stop at `MAX_STATE_BYTES`, but another program can write any amount to the topic. This second limit protects the
+        // memory.
         if value.is_some() && self.bytes + size > 2 * MAX_STATE_BYTES {
             return Err("the registry is full".into());
         }
@@ -242,7 +244,8 @@ impl State {
         Ok(())
     }
 
-    /// Returns the fingerprint of a version. It is computed at its first use, because Protobuf needs the references for that.
+    /// Returns the fingerprint of a version. It is computed on first use, because a Protobuf schema must be parsed together with the
+    /// schemas that it imports.
     pub(super) fn fingerprint<'a>(&self, entry: &'a Entry) -> &'a str {
         entry.fingerprint.get_or_init(|| {
             let parsed =

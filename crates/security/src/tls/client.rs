@@ -52,8 +52,8 @@ impl SslSettings {
 
 /// Sends the client's certificate only to a server that names its CA, or names no CA at all (behaviour security_10).
 ///
-/// A server ends the handshake for a certificate that it cannot check, also with `ssl.client.auth=requested`.
-/// Java: `X509KeyManager.chooseClientAlias`.
+/// A server ends the handshake for a certificate that it cannot check, even with `ssl.client.auth=requested`. Java:
+/// `X509KeyManager.chooseClientAlias`.
 #[derive(Debug)]
 struct ClientIdentity {
     key: Arc<CertifiedKey>,

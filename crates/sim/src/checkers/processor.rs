@@ -133,7 +133,7 @@ struct ReaderSession {
 #[derive(Default)]
 struct Turn {
     slowest_success: Duration,
-    /// Whether a call has met an outage since its last success.
+    /// Whether a call has run into an outage since its last success.
     is_failing: bool,
     /// Set while an untried record certainly waits only for a slot. It has the partitions that have started one ahead of it.
     overtaken_by: Option<BTreeSet<Partition>>,

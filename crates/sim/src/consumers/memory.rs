@@ -39,7 +39,8 @@ pub(super) async fn watch(program: Arc<Program>) {
     }
 }
 
-/// Returns the size of the largest batch in the program's partitions. On a narrow link, it needs its buffer long before it has arrived.
+/// Returns the size of the largest batch in the program's partitions. On a slow link, a batch occupies a buffer long before it has arrived
+/// completely.
 fn largest_stored_batch(program: &Program) -> usize {
     let (owned, mut largest) = (program.owned(), 0);
     for ((_, partition), log) in &program.sim.history().archive.logs {

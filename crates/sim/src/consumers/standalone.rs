@@ -44,7 +44,7 @@ async fn read(
 ) {
     let program = &reading.program;
     loop {
-        // The same assignment again must change nothing, also for a partition that has failed (behaviour consumer_05).
+        // The same assignment again must change nothing, even for a partition that has failed (behaviour consumer_05).
         if let Err(error) = consumer.assign(assigned.iter().cloned()) {
             program.note_error(&error);
         }

@@ -26,7 +26,7 @@ pub(crate) const QUOTAS: &[Setting] = &[
     Setting::range("request_percentage", 1, 100).percent(10),
     Setting::range(CONNECTION_RATE, 1, 10).percent(10),
 ];
-/// The only quota of an address. The others are those of a client id.
+/// The only quota that applies to an IP address. All others apply to a client id.
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
 /// Sets `values`, and returns the other `names` to their defaults. Returns whether that has succeeded.

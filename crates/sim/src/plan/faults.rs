@@ -1,4 +1,4 @@
-//! [`FaultKind`]: the kinds of faults that a seed turns on. The name of the choice for `DeadHost` is `fault/dead-host`.
+//! [`FaultKind`]: the kinds of faults that a seed turns on. Each is one of the [`SeedChoices`], with a name such as `fault/dead-host`.
 
 use crate::choices::SeedChoices;
 
@@ -77,7 +77,7 @@ pub enum FaultKind {
     ConnectionLimits,
 }
 
-/// Each kind, with its usual share of the seeds that have faults, in percent.
+/// Each kind, with the usual probability in percent that a seed with faults turns it on.
 const SHARES: [(FaultKind, u64); 35] = [
     (FaultKind::Kill, 20),
     (FaultKind::Shutdown, 12),
@@ -122,7 +122,7 @@ impl FaultKind {
         SHARES.into_iter().map(|(kind, _)| kind)
     }
 
-    /// Draws the kinds of a seed. Most seeds have a few, and some have many.
+    /// Chooses which kinds of faults this seed turns on. Most seeds have a few, and some have many.
     pub(super) fn draw(choices: &SeedChoices) -> Vec<Self> {
         let factor = choices.rng("fault-kinds").pick(&[1, 2, 2, 2, 2, 2, 6]);
         let drawn = SHARES.into_iter().filter(|(kind, share)| choices.has(&kind.name(), share * factor / 2));

@@ -1,5 +1,5 @@
-//! A program that writes to new topics all the time, such as a gateway with a topic for each job. Its memory must not grow (behaviour
-//! accumulator_68).
+//! A program that writes to new topics all the time, such as a gateway with a topic for each job. Its memory must not grow (accumulator_68
+//! in docs/dev/behaviours).
 
 use std::sync::Arc;
 

@@ -248,7 +248,7 @@ impl ControllerEngine {
     /// Runs a rebalance that is due. `now` is the time since any fixed moment. The first call only schedules the first check.
     pub(crate) fn handle_time(&mut self, now: Duration) {
         let Some(rebalance) = self.config.leader_rebalance else { return };
-        // The first check is early, because the old controller often led partitions when it died.
+        // Check soon after an election. The previous controller has probably died, and its partitions have then left their preferred leader.
         let first = FIRST_CHECK_DELAY.min(rebalance.check_interval);
         let due = *self.next_rebalance.get_or_insert(now.saturating_add(first));
         if now < due {
@@ -262,7 +262,8 @@ impl ControllerEngine {
         }
     }
 
-    /// The partitions without their preferred leader, for all live brokers above the allowed percentage.
+    /// Returns the partitions to move back to their preferred leader. A live broker's partitions are included if others lead more than
+    /// `percentage` of those that prefer it.
     fn unbalanced(&self, percentage: u32) -> Vec<(String, i32)> {
         let mut preferred: BTreeMap<i32, (usize, Vec<(String, i32)>)> = BTreeMap::new();
         for (name, topic) in &self.state.topics {

@@ -176,7 +176,7 @@ impl RegistryEngine {
         RegistryView { brokers, controller: self.controller }
     }
 
-    /// Registers a broker. Ends its earlier session, and the controller on it: a broker registers when it starts.
+    /// Registers a broker that has just started. This ends its earlier session, and its term as the controller if it had one.
     pub(crate) fn register(
         &mut self,
         info: BrokerInfo,

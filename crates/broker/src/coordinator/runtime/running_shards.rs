@@ -25,8 +25,8 @@ const WORK_THREADS: usize = 2;
 
 /// The coordinators of an internal topic on this broker.
 ///
-/// There is one task for each partition that this broker leads. The tasks are compared with the led partitions after each
-/// change of a role, and when a request finds that they differ.
+/// There is one task for each partition that this broker leads. The tasks are compared with the list of such partitions after each change
+/// of a role, and when a request finds that they differ.
 pub(crate) struct CoordinatorRuntime<S: CoordinatorShard> {
     shards: Mutex<BTreeMap<i32, RunningShard<S>>>,
     deps: Arc<RuntimeDeps<S>>,

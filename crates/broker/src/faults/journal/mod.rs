@@ -1,7 +1,8 @@
 //! [`Journal`]: what a cluster did and saw, for scenarios and reports.
 //!
-//! It is off until a test starts it; a request then costs one atomic load. It has one entry for each batch, fetch or commit, never for a
-//! record. All its lists have a limit, and it counts what it drops. Handlers write to it through a [`JournalRecorder`].
+//! The journal is off until a test starts it, and while it is off, a request costs only one atomic load. It has one entry for each batch,
+//! fetch or commit, never for a record. All its lists have a limit, and it counts what it drops. Handlers write to it through a
+//! [`JournalRecorder`].
 
 mod events;
 mod trace;

@@ -13,7 +13,7 @@ use crate::node::context::BrokerContext;
 use crate::replica_manager::{Partition, error_code};
 use crate::tasks::blocking;
 
-/// Prunes the led partitions that have grown, once in each share.coordinator.state.topic.prune.interval.ms.
+/// Every share.coordinator.state.topic.prune.interval.ms, prunes the partitions that this broker leads, if they have grown.
 pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
     let mut pruned_ends = BTreeMap::new();
     loop {
@@ -33,7 +33,8 @@ pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
     }
 }
 
-/// Writes a snapshot of each state, and deletes all records before them. Returns the log end offset that results without other writes.
+/// Writes a snapshot of each state, and deletes all records before them. Returns the old log end offset plus the number of snapshots, so
+/// that the caller can tell whether anything else has been written since.
 async fn prune(broker: &BrokerContext, log: Arc<Partition>, led_since: i32) -> Result<i64, ErrorCode> {
     let replaced_end = log.reader().log_end_offset();
     let (mut pruned_end, mut last) = (replaced_end, None);
@@ -49,7 +50,7 @@ async fn prune(broker: &BrokerContext, log: Arc<Partition>, led_since: i32) -> R
             break;
         }
     }
-    // As a follower, this broker may have truncated the log to before `replaced_end`.
+    // Stop if this broker has lost the leadership meanwhile, because it may then have truncated the log to before `replaced_end`.
     if log.leads_since() != Some(led_since) {
         return Err(ErrorCode::NOT_COORDINATOR);
     }

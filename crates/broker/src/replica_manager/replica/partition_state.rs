@@ -328,8 +328,8 @@ impl ReplicationState {
         live.map(|(_, follower)| follower.log_start_offset).fold(own, i64::min)
     }
 
-    /// Called when a follower's broker is not alive. The high watermark ignores it until its next fetch, unless it is in the ISR: the
-    /// controller removes it from there (Kafka: `Partition.isReplicaIsrEligible`).
+    /// Called when a follower's broker is not alive. If the follower is outside the ISR, the high watermark ignores it until its next
+    /// fetch. Removing it from the ISR is left to the controller (Kafka: `Partition.isReplicaIsrEligible`).
     pub(crate) fn handle_follower_failure(&mut self, replica: i32, now: Duration) -> Changes {
         if self.role != Role::Leader || self.in_maximal_isr(replica) {
             return Changes::default();

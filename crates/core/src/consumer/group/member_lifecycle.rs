@@ -177,7 +177,8 @@ impl MemberLifecycle {
             .fold(Instant::FAR_FUTURE, Instant::min)
     }
 
-    /// Whether the coordinator must remove the member when it leaves. Otherwise it keeps its partitions for its session (KIP-1092).
+    /// Whether the coordinator must remove the member when it leaves. Otherwise the member keeps its partitions until its session expires
+    /// (KIP-1092).
     pub(super) fn leaves_permanently(&self) -> bool {
         match self.channel.lock().subscription.on_leave {
             GroupMembershipOperation::Default => self.config.group_instance_id.is_none(),

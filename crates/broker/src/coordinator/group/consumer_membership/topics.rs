@@ -43,7 +43,7 @@ pub(super) fn is_hash_unchecked(context: &GroupContext<'_>, group_id: &str) -> b
     context.transient.consumer.get(group_id).is_none_or(|sessions| !sessions.hashed.is(context.cluster))
 }
 
-/// Returns the existing topics to which a member subscribes, with their numbers of partitions.
+/// Returns the existing topics to which a member subscribes, with their partition counts.
 pub(super) fn topic_sizes(
     cluster: &ClusterState,
     group: &ConsumerGroup,

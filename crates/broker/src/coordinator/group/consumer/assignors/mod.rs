@@ -26,7 +26,7 @@ pub(crate) fn assign(assignor: ConsumerGroupAssignor, members: &[Subscriber<'_>]
 pub(crate) struct Subscriber<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
-    /// The subscribed topics that exist, with their numbers of partitions.
+    /// The subscribed topics that exist, with their partition counts.
     pub(crate) topics: BTreeMap<Uuid, usize>,
     /// The member's part of the last target assignment.
     pub(crate) target: &'a PartitionSet,
