@@ -401,7 +401,7 @@ test('ui_36_old_lag_is_marked', async () => {
   await expectText(page.locator('main'), /missing or old: .*UNKNOWN_SERVER_ERROR/);
 });
 
-test('ui_40_header_is_shown_as_a_column', async () => {
+test('ui_42_header_is_shown_as_a_column', async () => {
   const ui = await quakes();
   const headers = ['timeout', 'no "price"'].map((value) => ({ key: 'error.message', value }));
   await ui.createTopic('letters', [{ payload: 'a', headers }, { payload: 'b' }, { payload: '{"header":{"error":{"message":"field"}}}' }], '-p', 1);
@@ -421,7 +421,7 @@ async function openGroups(changes) {
   return page;
 }
 
-test('ui_41_stuck_group_is_red_and_empty_group_has_no_colour', async () => {
+test('ui_43_stuck_group_is_red_and_empty_group_has_no_colour', async () => {
   const page = await openGroups([{ name: 'blocked', state: 'Stable', members: 1, stuck_since: 1 }, {}]);
   await expectText(page.locator('.head .bad'), /blocked is stuck/);
   await expectText(rowsOf(page, 'Groups').first().locator('td.bad'), /^stuck 1,707$/);

@@ -58,7 +58,7 @@ mod tests {
 
     /// Each case has the committed offset and the end offset of three polls, which are one minute apart.
     #[test]
-    fn ui_41_partition_is_stuck_if_members_leave_its_lag_uncommitted() {
+    fn ui_43_partition_is_stuck_if_members_leave_its_lag_uncommitted() {
         for (case, has_members, polls, expected) in [
             ("constant lag", true, [(5, 9), (5, 9), (5, 9)], Some(0)),
             ("growing lag", true, [(5, 9), (5, 20), (5, 30)], Some(0)),
