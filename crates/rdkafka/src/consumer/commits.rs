@@ -2,7 +2,6 @@
 //!
 //! Milena's consumer decides which offsets are stored. The commits start here, including automatic ones, because each has a callback.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milena::consumer::OffsetAndMetadata;
@@ -22,13 +21,6 @@ const COMMITS_MAX: usize = 1_000;
 
 /// The result of a commit. None if there was nothing to commit.
 type StartedCommit = Option<JoinHandle<KafkaResult<()>>>;
-
-/// The commits without a result, numbered in the order in which they have started.
-#[derive(Default)]
-pub(super) struct PendingCommits {
-    numbers: BTreeSet<u64>,
-    last_number: u64,
-}
 
 impl ConsumerCore {
     pub(super) fn pending_commits(&self) -> usize {

@@ -16,7 +16,6 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::assignment::Assignment;
-use super::commits::PendingCommits;
 use super::queues::{FetchQueue, ReadResult};
 use crate::client::{ClientEvent, EventQueue, NativeClient};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
@@ -47,6 +46,13 @@ pub(super) struct ConsumerCore {
     stalled_checks: AtomicU32,
     /// The member's identity at its last assignment.
     last_membership: Mutex<Option<GroupMetadata>>,
+}
+
+/// The commits without a result, numbered in the order in which they have started.
+#[derive(Default)]
+pub(super) struct PendingCommits {
+    pub(super) numbers: BTreeSet<u64>,
+    pub(super) last_number: u64,
 }
 
 impl ConsumerCore {
