@@ -149,6 +149,16 @@ def commits_without_flush():
     writer.flush()
 
 
+def ignores_flush_timeout():
+    consumer, writer = subscribe(), Writer()
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.producer.flush(30)
+        if writer.failed:
+            crash("a write failed")
+        commit(consumer)
+
+
 def counts_in_memory():
     totals = collections.Counter()
 

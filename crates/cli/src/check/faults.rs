@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::input::Input;
 use super::process::wait_until;
+use super::rules::plan::LONG_HOLD;
 use super::run::{FEED_INTERVAL, Run, committed_offset, current_offsets};
 use super::supervisor::{Phase, StopSignal};
 use crate::args::fault::{CrashPoint, Fault};
@@ -252,7 +253,9 @@ impl Run<'_> {
             let moment = ((round % rounds) as f64 + random.random::<f64>()) / rounds as f64;
             let trigger = match fault {
                 Fault::Crash(AfterCommit) if delays_writes => {
-                    self.hold_until_commit(writes(round / 2)).await?
+                    let is_last_of_topic = round + 2 * topics.len() >= rounds;
+                    let min_time = if is_last_of_topic { LONG_HOLD } else { STEP_TIME };
+                    self.hold_until_commit(writes(round / 2), min_time).await?
                 }
                 Fault::Crash(AfterCommit) => self.aim_at_commit(&mut commit_period).await?,
                 Fault::Crash(BeforeCommit) => {
@@ -311,9 +314,13 @@ impl Run<'_> {
     }
 
     /// Holds the writes, and gives a commit one interval to pass them. A sound program sends none, because it waits for its writes.
-    async fn hold_until_commit(&self, writes: Intercept) -> anyhow::Result<Option<Trigger>> {
+    async fn hold_until_commit(
+        &self,
+        writes: Intercept,
+        min_time: Duration,
+    ) -> anyhow::Result<Option<Trigger>> {
         let held = self.hold(writes, InterceptAction::lose_request()).await?;
-        sleep(STEP_TIME).await;
+        sleep(min_time).await;
         self.wait_for_commit(self.plan.profile.commit_interval.mul_f64(1.5)).await;
         Ok(held)
     }

@@ -13,6 +13,9 @@ const MIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
 const MIN_FEED_TIME: Duration = Duration::from_secs(30);
 /// The same in commit intervals, for a program that rarely commits.
 const FEED_TIME_IN_COMMITS: u32 = 10;
+/// `crash-after-commit` holds the writes to each topic once for this long. A program that calls `flush(30)` and ignores the result
+/// commits its unwritten records only when that limit has passed.
+pub(crate) const LONG_HOLD: Duration = Duration::from_secs(32);
 
 /// The parts of Kafka that a program uses.
 #[derive(Debug, Clone, Default)]
@@ -116,7 +119,9 @@ impl Profile {
     /// A rough time for a run with this fault, for the progress display.
     pub(crate) fn estimate(&self, fault: Fault) -> Duration {
         let (starts, commits, seconds) = match fault {
-            Fault::Crash(CrashPoint::AfterCommit) => (5, 10, 2),
+            Fault::Crash(CrashPoint::AfterCommit) => {
+                (5, 10, 2 + LONG_HOLD.as_secs() * self.usage.written_topics.len() as u64)
+            }
             Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),

@@ -302,7 +302,7 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
             "The program probably goes on after a failed write. Check the result of each write, and retry or exit before its input is committed."
         }
         _ if is_loss => {
-            "The program probably commits an offset or marks a record as done before the result is durable, or keeps state only in memory. Automatic commits do that if the work is asynchronous."
+            "The program probably commits an offset or marks a record as done before the result is durable, or keeps state only in memory. Look for asynchronous work, and for a flush that is missing or can time out."
         }
         (Source::Observed, _) => {
             "The program probably repeats work that is not idempotent when a record is redelivered. Use a unique key, or store the offset in the same database transaction as the result."
