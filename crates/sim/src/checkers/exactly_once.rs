@@ -287,13 +287,18 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     }
     let (starts, lost_state) =
         (starts(history), lost_state(TRANSACTIONS_TOPIC).or(lost_state(OFFSETS_TOPIC)));
-    // By partition: the offsets of the first and of the last input with a result.
     let inputs = || {
         all.iter()
             .filter(|input| input.topic != OUTPUT && input.transaction_state == TransactionState::Committed)
     };
+    // A producer can repeat a batch in a recreated topic, at the same offsets. A result does not show which of the copies was read.
+    let mut copies = BTreeMap::<_, usize>::new();
+    inputs().for_each(|input| *copies.entry(input.id).or_default() += 1);
+    // By partition: the offsets of the first and of the last input with a result.
     let mut spans = BTreeMap::new();
-    for Written { topic_id, id, .. } in inputs().filter(|input| processed.contains(&input.id)) {
+    for Written { topic_id, id, .. } in
+        inputs().filter(|input| processed.contains(&input.id) && copies[&input.id] == 1)
+    {
         let (first, last) = spans.entry((*topic_id, id.partition)).or_insert((id.offset, id.offset));
         (*first, *last) = (id.offset.min(*first), id.offset.max(*last));
     }
