@@ -109,8 +109,8 @@ pub(super) struct AssignedPartition {
     leader_epoch: Option<i32>,
     /// The topic id that `leader_epoch` belongs to, if it is from an earlier assignment.
     assigned_topic_id: Uuid,
-    /// Since when the metadata has a leader with an older epoch.
-    older_epoch_since: Option<Instant>,
+    /// When to stop ignoring a leader whose epoch is older than `leader_epoch`.
+    accept_older_epoch_at: Option<Instant>,
     /// None if the partition is read from its leader.
     read_replica: Option<ReadReplica>,
     retry: RetrySchedule,
@@ -187,7 +187,7 @@ impl SubscriptionState {
             position: FetchPosition::new(0),
             leader_epoch: before.and_then(|before| before.leader_epoch),
             assigned_topic_id: before.map_or(Uuid::ZERO, AssignedPartition::last_topic_id),
-            older_epoch_since: None,
+            accept_older_epoch_at: None,
             read_replica: None,
             retry: RetrySchedule::default(),
             is_paused,
@@ -348,16 +348,19 @@ impl SubscriptionState {
         now: Instant,
     ) -> bool {
         let Some(known) = self.partitions.get_mut(partition) else { return false };
-        // Without topic ids, the topic may have been recreated. Its epochs then start again at 0, so the check is
-        // not possible.
-        if known.topic_id.is_zero() || leader_epoch.is_none() || leader_epoch >= known.leader_epoch {
-            known.older_epoch_since = None;
+        // Without topic ids, the topic may have been recreated. Its epochs then start again at 0, so the check is not possible. That still
+        // holds for the first epoch that arrives with an id, after an upgrade of the brokers.
+        if known.topic_id.is_zero() {
+            known.accept_older_epoch_at = Some(now);
             return false;
         }
-        let since = *known.older_epoch_since.get_or_insert(now);
-        if now >= since + OLDER_EPOCH_TIMEOUT {
+        if leader_epoch.is_none() || leader_epoch >= known.leader_epoch {
+            known.accept_older_epoch_at = None;
+            return false;
+        }
+        if now >= *known.accept_older_epoch_at.get_or_insert(now + OLDER_EPOCH_TIMEOUT) {
             known.leader_epoch = leader_epoch;
-            known.older_epoch_since = None;
+            known.accept_older_epoch_at = None;
             return false;
         }
         true
