@@ -11,7 +11,8 @@
 mod attempt;
 mod page;
 mod steps;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests;
 
 use std::fs::File;
