@@ -275,6 +275,8 @@ pub struct History {
     pub assignments: BTreeMap<i32, Vec<i32>>,
     /// When the last fault was healed.
     pub healed_at: Duration,
+    /// The end of the longest throttle in a Fetch response. Removing the quota does not shorten it.
+    pub fetch_throttled_until: Duration,
     /// When the cluster had recovered completely. `None` if it did not recover in time.
     pub recovered_at: Option<Duration>,
     /// Errors of the simulation itself.

@@ -4,6 +4,7 @@
 //! track of the sessions.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
@@ -87,6 +88,11 @@ impl FetchObserver {
         response: FetchResponse,
     ) {
         self.responses += 1;
+        if let Ok(throttle_ms @ 1..) = u64::try_from(response.throttle_time_ms) {
+            let until = wire_observer.sim.now() + Duration::from_millis(throttle_ms);
+            wire_observer.history.fetch_throttled_until =
+                wire_observer.history.fetch_throttled_until.max(until);
+        }
         for topic in response.responses {
             let name = wire_observer.topic(&topic.topic, topic.topic_id);
             for data in topic.partitions {
