@@ -20,7 +20,7 @@
 //! * Only a response about the batch itself acknowledges it. A later batch proves nothing, because of the exception in step 4.
 //! * A batch that may be in the log is *in doubt*. It is sent again with the same bytes, because nothing else is recognised in step 3.
 //! * The doubt ends only with an acknowledgement, or when the real leader *denies* the batch, which means that the leader's sequence error
-//! shows that the batch is not in its log. Only then may the batch get new sequence numbers.
+//!   shows that the batch is not in its log. Only then may the batch get new sequence numbers.
 //! * If none of this can decide, the batch fails, and `maybe_written()` tells the caller that it may be in the log.
 //!
 //! A batch can also end without this function, when delivery.timeout.ms passes or the producer closes. Its state then stays as it is.

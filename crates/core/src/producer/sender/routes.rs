@@ -192,7 +192,7 @@ impl Sender {
     /// * The batch keeps its producer id, epoch, sequence numbers and bytes. If the new leader has already replicated it, it reports a
     ///   duplicate. Otherwise it writes the batch.
     /// * The producer ignores later responses of the former leader. If the former leader has acknowledged the batch with acks=all, the new
-    /// leader has it. If the former leader does not yet know that it was replaced, it will truncate what it writes.
+    ///   leader has it. If the former leader does not yet know that it was replaced, it will truncate what it writes.
     /// * The former leader may become leader again and only then read the request from its socket. By then it has the new leader's log,
     ///   recognises the sequence numbers, and does not write the batch twice.
     /// * The order is kept: leaders accept sequence numbers only in order, and the producer takes back all batches in flight at once. It then
