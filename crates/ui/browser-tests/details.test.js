@@ -404,8 +404,8 @@ test('ui_36_old_lag_is_marked', async () => {
 test('ui_42_header_is_shown_as_a_column', async () => {
   const ui = await quakes();
   const headers = ['timeout', 'no "price"'].map((value) => ({ key: 'error.message', value }));
-  await ui.createTopic('letters', [{ payload: 'a', headers }, { payload: 'b' }, { payload: '{"header":{"error":{"message":"field"}}}' }], '-p', 1);
-  const page = await open(ui, 'topics/letters?from=oldest&cols=header.error.message');
+  await ui.createTopic('reasons', [{ payload: 'a', headers }, { payload: 'b' }, { payload: '{"header":{"error":{"message":"field"}}}' }], '-p', 1);
+  const page = await open(ui, 'topics/reasons?from=oldest&cols=header.error.message');
   await expectText(rowsOf(page, 'Records').locator('td:nth-child(5)'), /^no "price"\n\nfield$/);
 });
 
