@@ -101,6 +101,7 @@ COLLECTION = [
     faulty("acks-1", "unreplicated-leader-dies"),
     faulty("commits-before-producing", "crash-after-commit"),
     faulty("commits-without-flush", "crash-after-commit"),
+    faulty("commits-highest-ack", "crash-after-commit"),
     faulty("ignores-flush-timeout", "crash-after-commit"),
     faulty("counts-in-memory", "crash-after-commit"),
     faulty("adds-up-redeliveries", "crash-before-commit", OBSERVE),

@@ -149,6 +149,24 @@ def commits_without_flush():
     writer.flush()
 
 
+def commits_highest_ack():
+    """The outputs of one input partition go to several brokers, so their acknowledgements can overtake each other."""
+    consumer = subscribe({"enable.auto.commit": True, "enable.auto.offset.store": False, "auto.commit.interval.ms": 1000})
+    producer, highest = Writer().producer, {}
+
+    def store(error, record):
+        if error:
+            crash("a write failed")
+        if record.offset() >= highest.get(record.partition(), 0) and not stopping.is_set():
+            highest[record.partition()] = record.offset()
+            consumer.store_offsets(record)
+
+    for batch in polls(consumer):
+        for record in batch:
+            producer.produce("invoices", record.value(), record.value(), on_delivery=lambda error, _, record=record: store(error, record))
+        producer.poll(0)
+
+
 def ignores_flush_timeout():
     consumer, writer = subscribe(), Writer()
     for batch in batches(consumer):

@@ -233,7 +233,8 @@ impl Run<'_> {
         let (drop_request, drop_response) = (InterceptAction::lose_request, InterceptAction::lose_response);
         let topics = self.output_topics();
         let rounds = match fault {
-            Fault::Crash(AfterCommit | BeforeWrite) | Fault::Deploy => 2 * topics.len().max(2),
+            Fault::Crash(AfterCommit) => 4 * topics.len().max(1),
+            Fault::Crash(BeforeWrite) | Fault::Deploy => 2 * topics.len().max(2),
             Fault::Crash(AfterWrite) => topics.len().max(2),
             Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
             _ => RANDOM_ROUNDS,
@@ -252,10 +253,14 @@ impl Run<'_> {
             // Each round takes another part of the time that the program needs for a burst.
             let moment = ((round % rounds) as f64 + random.random::<f64>()) / rounds as f64;
             let trigger = match fault {
+                // Each topic is first held at only one broker. The others then acknowledge later records, which misleads a program that
+                // commits the highest acknowledged offset.
+                Fault::Crash(AfterCommit) if delays_writes && round < rounds / 2 => {
+                    let Some(leader) = self.cluster.leader(topics[round / 2], 0) else { continue };
+                    self.hold_until_commit(writes(round / 2).broker(leader), STEP_TIME).await?
+                }
                 Fault::Crash(AfterCommit) if delays_writes => {
-                    let is_last_of_topic = round + 2 * topics.len() >= rounds;
-                    let min_time = if is_last_of_topic { LONG_HOLD } else { STEP_TIME };
-                    self.hold_until_commit(writes(round / 2), min_time).await?
+                    self.hold_until_commit(writes(round / 2), LONG_HOLD).await?
                 }
                 Fault::Crash(AfterCommit) => self.aim_at_commit(&mut commit_period).await?,
                 Fault::Crash(BeforeCommit) => {
