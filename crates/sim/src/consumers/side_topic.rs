@@ -38,10 +38,10 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Resul
     // Many replicas would make the run slow.
     let replicas = if partitions > 4 || is_busy { 1 } else { sim.plan.brokers.len().min(3) };
     let topic = match sim.plan.brokers.first().filter(|_| is_busy) {
-        // One response then has records of all partitions.
-        Some(broker) => {
-            NewTopic::new(SIDE_TOPIC).assignments((0..partitions).map(|_| vec![*broker]).collect())
-        }
+        // One response then has records of all partitions. If the broker is going to be replaced, use its successor, because the
+        // request may arrive after the operator has removed the old one.
+        Some(broker) => NewTopic::new(SIDE_TOPIC)
+            .assignments((0..partitions).map(|_| vec![broker + sim.plan.spare_ids]).collect()),
         None => NewTopic::new(SIDE_TOPIC)
             .partitions(partitions)
             .replication_factor(i16::try_from(replicas).unwrap_or(1)),
