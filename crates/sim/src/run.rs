@@ -231,7 +231,9 @@ impl Run {
     }
 
     async fn wait_for_recovery(&self) {
-        let until = Instant::now() + RECOVERY_TIMEOUT + self.sim.plan.consumers.recovery_time;
+        // A throttled consumer cannot even notice a dead connection, so its time to recover begins at the end of the throttle.
+        let throttle = self.sim.history().fetch_throttled_until.saturating_sub(self.sim.now());
+        let until = Instant::now() + throttle + RECOVERY_TIMEOUT + self.sim.plan.consumers.recovery_time;
         while Instant::now() < until || consumers::is_catching_up(&self.sim) {
             if has_recovered(&self.sim) {
                 self.sim.history().recovered_at = Some(self.sim.now());

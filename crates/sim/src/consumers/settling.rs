@@ -15,13 +15,12 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(12);
 /// The longest wait for slow consumers. One that needs longer is assumed to be reprocessing the same records forever.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3_000);
 
-/// Whether the run must wait for consumers that are slow, or that a broker has throttled.
+/// Whether the run must wait for consumers that are slow.
 pub(crate) fn is_catching_up(sim: &Sim) -> bool {
     let history = sim.history();
     let mut recent =
         history.consumers.events.iter().rev().take_while(|event| event.at + PROGRESS_INTERVAL > sim.now());
-    let is_throttled = sim.now() < history.fetch_throttled_until + PROGRESS_INTERVAL;
-    sim.now() < RUN_TIME_MAX && (is_throttled || recent.any(|event| matches!(event.step, Step::Handled(_))))
+    sim.now() < RUN_TIME_MAX && recent.any(|event| matches!(event.step, Step::Handled(_)))
 }
 
 /// Returns why the consumers have not settled.
