@@ -31,7 +31,11 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             // state.
             let excuse = forgotten().find(|forgotten| forgotten.offset > earlier.unwrap_or(place).offset);
             let violation = earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
-            verdict.judge(Check::Duplicates, excuse.map(|forgotten| forgotten.cause), violation);
+            let excuse = match earlier {
+                Some(earlier) if is_moved_by_damage(&earlier, &place, history) => Some(Excuse::BatchMoved),
+                _ => excuse.map(|forgotten| forgotten.cause),
+            };
+            verdict.judge(Check::Duplicates, excuse, violation);
             if earlier.is_some() {
                 continue;
             }
@@ -82,6 +86,22 @@ impl Sequence {
         let index = self.written.partition_point(|(written, _)| *written < offset);
         self.written.get(index).map(|(_, order)| *order)
     }
+}
+
+/// Whether both places are in one batch that was written once, and whose base offset disk damage has changed.
+///
+/// The archive normally marks the old place as lost. In a compacted topic it cannot, because the moved record has the same key and a higher
+/// offset, so the old one looks compacted. A producer's retry has the same checksum too, but it follows the previous batch without a gap.
+fn is_moved_by_damage(earlier: &Place, later: &Place, history: &History) -> bool {
+    let Some(log) = history.archive.logs.get(&(later.topic_id, later.partition)) else { return false };
+    let (Some(old), Some(new)) = (log.batch_at(earlier.offset), log.batch_at(later.offset)) else {
+        return false;
+    };
+    let (old, new) = (old.header(), new.header());
+    let is_same_batch = earlier.partition == later.partition
+        && (old.crc, old.partition_leader_epoch) == (new.crc, new.partition_leader_epoch);
+    let follows_gap = old.base_offset < new.base_offset && log.batch_at(new.base_offset - 1).is_none();
+    !history.cluster.damaged_brokers.is_empty() && is_same_batch && follows_gap
 }
 
 /// Whether this is the copy of the record that was acknowledged. With one request in flight, only the acknowledged copies have an order. An

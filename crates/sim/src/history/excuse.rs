@@ -10,6 +10,8 @@ pub enum Excuse {
     ProducerBatchesRemoved,
     /// The partition has lost committed records, with a disk or in an unclean election.
     LostRecords,
+    /// Disk damage has changed the base offset of a batch, which no checksum covers, so its records have appeared at other offsets.
+    BatchMoved,
     /// A coordinator's log has lost committed records, or the whole cluster was wiped.
     LostCoordinatorState,
     /// The topic was deleted and recreated.
