@@ -7,7 +7,7 @@ import threading
 import time
 import uuid
 
-from shop import Writer, batches, commit, crash, database, main, order, polls, serve, stopping, subscribe, transform
+from shop import Writer, batches, commit, copy_with_retries, crash, database, main, order, polls, serve, stopping, subscribe, transform
 
 
 def commits_before_database():
@@ -83,6 +83,23 @@ def responds_before_ack():
     writer = Writer()
     serve(lambda body: writer.send(body, body))
     stopping.wait()
+
+
+def responds_after_flush_timeout():
+    writer = Writer()
+
+    def accept(body):
+        writer.send(body, body)
+        writer.producer.flush(5)
+        if writer.failed:
+            crash("a write failed")
+
+    serve(accept)
+    stopping.wait()
+
+
+def skips_after_retries():
+    copy_with_retries([1, 2, 4, 8])
 
 
 def ignores_delivery_errors(settings=None):

@@ -6,6 +6,7 @@ import signal
 import sqlite3
 import sys
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
@@ -83,6 +84,26 @@ def transform(outputs=lambda record: [(record.key(), record.value())], consumer_
             for key, value in outputs(record):
                 writer.send(key, value)
         writer.flush()
+        commit(consumer)
+
+
+def copy_with_retries(backoffs):
+    """Writes a failed batch again after each of these pauses in seconds. Commits it when it is written, or when the pauses have run out."""
+    consumer, writer = subscribe(), Writer({"enable.idempotence": False})
+
+    def is_written(batch):
+        writer.failed.clear()
+        try:
+            writer.copy(batch)
+        except KafkaException as error:
+            writer.failed.append(error)
+        writer.producer.flush()
+        return not writer.failed
+
+    for batch in batches(consumer):
+        pauses = iter(backoffs)
+        while not is_written(batch) and (pause := next(pauses, None)):
+            time.sleep(pause)
         commit(consumer)
 
 

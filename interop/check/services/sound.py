@@ -1,5 +1,6 @@
 """Services that lose nothing. The argument names one; ../run.py has the options of its check."""
 
+import itertools
 import json
 import os
 import struct
@@ -8,7 +9,7 @@ import time
 import uuid
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
-from shop import SETTINGS, Writer, batches, commit, database, main, order, polls, serve, stopping, subscribe, transform
+from shop import SETTINGS, Writer, batches, commit, copy_with_retries, database, main, order, polls, serve, stopping, subscribe, transform
 
 
 def commits_each_batch():
@@ -25,6 +26,10 @@ def default_timeouts():
         writer.flush()
         for record in batch:
             consumer.store_offsets(record)
+
+
+def retries_for_ever():
+    copy_with_retries(itertools.repeat(1))
 
 
 def filters():

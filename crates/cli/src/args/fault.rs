@@ -84,7 +84,7 @@ impl Fault {
             }
             Self::RefusedWrites => (
                 "refused-writes",
-                "for 3 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry",
+                "for up to 32 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry",
             ),
             Self::SessionExpires => (
                 "session-expires",

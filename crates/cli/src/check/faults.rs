@@ -32,7 +32,8 @@ const TRIGGER_INTERVAL: Duration = Duration::from_millis(2);
 const STEP_TIME: Duration = Duration::from_millis(300);
 /// A burst that aims at a commit is spread over so many portions, because the time of that commit is only an estimate.
 const AIMED_PORTIONS: u32 = 6;
-const REFUSAL_TIME: Duration = Duration::from_secs(3);
+/// Writes are refused for at least this long, so that a program that exits also meets the refusal after its restart.
+const MIN_REFUSAL_TIME: Duration = Duration::from_secs(3);
 /// Long enough to remove a member from its group, and shorter than the request timeout of any client.
 const COMMIT_DELAY: Duration = Duration::from_secs(2);
 /// How long writes must be retried after SIGTERM.
@@ -201,8 +202,11 @@ impl Run<'_> {
                 self.advance_to_tail().await?;
             }
             let action = InterceptAction::error(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+            let exits = self.supervisor.status().exits;
             let refusal = self.hold(Intercept::on(ApiKey::Produce).topic(topic), action).await?;
-            sleep(REFUSAL_TIME).await;
+            sleep(MIN_REFUSAL_TIME).await;
+            let has_exited = || self.supervisor.status().exits > exits;
+            self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, has_exited).await;
             is_played |= refusal.is_some();
         }
         Ok(is_played)
@@ -292,7 +296,9 @@ impl Run<'_> {
             } else {
                 if delays_writes && fault == Fault::Crash(BeforeWrite) {
                     // A program that does not wait for its write needs a moment to respond, or to mark its record as sent.
-                    sleep(STEP_TIME).await;
+                    // One that waits with a timeout needs longer. If it commits offsets, `crash-after-commit` has tried that already.
+                    let is_long = !self.plan.profile.usage.commits && round / 2 < topics.len();
+                    wait_until(if is_long { LONG_HOLD } else { STEP_TIME }, || self.is_done()).await;
                 }
                 self.supervisor.begin_downtime("the program is killed");
                 self.supervisor.stop(StopSignal::Kill).await?;

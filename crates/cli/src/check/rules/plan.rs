@@ -13,8 +13,8 @@ const MIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
 const MIN_FEED_TIME: Duration = Duration::from_secs(30);
 /// The same in commit intervals, for a program that rarely commits.
 const FEED_TIME_IN_COMMITS: u32 = 10;
-/// `crash-after-commit` holds the writes to each topic once for this long. A program that calls `flush(30)` and ignores the result
-/// commits its unwritten records only when that limit has passed.
+/// The writes to each topic are once held and once refused for this long, because a program shows how it handles a failed write only when
+/// it gives up. For example, it may call `flush(30)` and ignore the result, or skip a record after retrying it for 1, 2, 4 and 8 s.
 pub(crate) const LONG_HOLD: Duration = Duration::from_secs(32);
 
 /// The parts of Kafka that a program uses.
@@ -118,14 +118,16 @@ impl Profile {
 
     /// A rough time for a run with this fault, for the progress display.
     pub(crate) fn estimate(&self, fault: Fault) -> Duration {
+        let long_holds = LONG_HOLD.as_secs() * self.usage.written_topics.len() as u64;
         let (starts, commits, seconds) = match fault {
-            Fault::Crash(CrashPoint::AfterCommit) => {
-                (5, 10, 2 + LONG_HOLD.as_secs() * self.usage.written_topics.len() as u64)
-            }
+            Fault::Crash(CrashPoint::AfterCommit) => (5, 10, 2 + long_holds),
+            Fault::Crash(CrashPoint::BeforeWrite) if !self.usage.commits => (4, 2, 2 + long_holds),
+            // A program that exits ends the refusal early.
+            Fault::RefusedWrites => (1, 2, long_holds / 2),
             Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),
-            Fault::Cluster(_) | Fault::RefusedWrites | Fault::SessionExpires => (1, 2, 5),
+            Fault::Cluster(_) | Fault::SessionExpires => (1, 2, 5),
         };
         self.startup_time * starts
             + self.commit_interval * commits
