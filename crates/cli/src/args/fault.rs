@@ -76,9 +76,10 @@ impl Fault {
                 "crash-after-transaction",
                 "the program is killed after the end of a transaction, before the response",
             ),
-            Self::Crash(AfterFetch) => {
-                ("crash-after-fetch", "the program is killed at a random moment after it has received input")
-            }
+            Self::Crash(AfterFetch) => (
+                "crash-after-fetch",
+                "the program is killed after it has received input, at random moments and during a write",
+            ),
             Self::Deploy => {
                 ("deploy", "the program gets SIGTERM under load, at times while it has to retry its writes")
             }

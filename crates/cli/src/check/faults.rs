@@ -241,7 +241,7 @@ impl Run<'_> {
             Fault::Crash(BeforeWrite) | Fault::Deploy => 2 * topics.len().max(2),
             Fault::Crash(AfterWrite) => topics.len().max(2),
             Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
-            _ => RANDOM_ROUNDS,
+            _ => RANDOM_ROUNDS + topics.len(),
         };
         let can_lose_work =
             matches!(fault, Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy);
@@ -255,7 +255,7 @@ impl Run<'_> {
             let delays_writes = (round % 2 == 1 || is_tail_round) && !topics.is_empty();
             let writes = |turn: usize| Intercept::on(ApiKey::Produce).topic(topics[turn % topics.len()]);
             // Each round takes another part of the time that the program needs for a burst.
-            let moment = ((round % rounds) as f64 + random.random::<f64>()) / rounds as f64;
+            let moment = ((round % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
             let trigger = match fault {
                 // Each topic is first held at only one broker. The others then acknowledge later records, which misleads a program that
                 // commits the highest acknowledged offset.
@@ -282,6 +282,10 @@ impl Run<'_> {
                 Fault::Deploy if delays_writes => {
                     self.hold(writes(round / 2), InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS))
                         .await?
+                }
+                // A random moment seldom falls into the milliseconds before a write arrives, so a loss there would hardly ever repeat.
+                Fault::Crash(CrashPoint::AfterFetch) if (RANDOM_ROUNDS..rounds).contains(&round) => {
+                    self.hold(writes(round), drop_request()).await?
                 }
                 _ => self.wait_for_moment(moment).await,
             };
