@@ -1,5 +1,6 @@
 //! [`Setup`]: the checked command line, from which each run gets its cluster, its input and its environment.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -34,6 +35,8 @@ pub(super) struct Setup {
     first_timestamps: (i64, i64),
     /// What `--observe` printed when it first succeeded before a run.
     initial_lines: Mutex<Option<Vec<String>>>,
+    /// The files of `--logs` that this check has begun. A fault that is played again continues its file.
+    logs: Mutex<BTreeSet<PathBuf>>,
 }
 
 impl Setup {
@@ -81,6 +84,7 @@ impl Setup {
             preloads,
             first_timestamps: (first_fed_at - preloaded_lines, first_fed_at),
             initial_lines: Mutex::default(),
+            logs: Mutex::default(),
         })
     }
 
@@ -161,7 +165,9 @@ impl Setup {
     pub(super) fn create_log(&self, run: &str) -> anyhow::Result<Option<File>> {
         let Some(dir) = &self.args.logs else { return Ok(None) };
         let path = dir.join(format!("{run}.log"));
-        File::create(&path).map(Some).with_context(|| format!("cannot create {}", path.display()))
+        let is_first = self.logs.lock().insert(path.clone());
+        let file = if is_first { File::create(&path) } else { File::options().append(true).open(&path) };
+        file.map(Some).with_context(|| format!("cannot create {}", path.display()))
     }
 
     /// Runs `--reset`, and returns what `--observe` prints after it.
