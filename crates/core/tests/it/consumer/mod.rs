@@ -314,12 +314,18 @@ impl Consumer {
             match self.poll() {
                 Poll::Pending => return true,
                 Poll::Ready(None) => return false,
-                Poll::Ready(Some(Err(failed))) => self.errors.push(failed),
-                Poll::Ready(Some(Ok(fetched))) => {
-                    let read = self.read.entry(fetched.partition.partition).or_default();
-                    let offsets = fetched.batches.iter().map(AnyRecordBatch::base_offset);
-                    read.extend(offsets.filter(|offset| *offset >= fetched.from));
-                }
+                Poll::Ready(Some(polled)) => self.note_poll(polled),
+            }
+        }
+    }
+
+    fn note_poll(&mut self, polled: Result<FetchedBatches, Error>) {
+        match polled {
+            Err(failed) => self.errors.push(failed),
+            Ok(fetched) => {
+                let read = self.read.entry(fetched.partition.partition).or_default();
+                let offsets = fetched.batches.iter().map(AnyRecordBatch::base_offset);
+                read.extend(offsets.filter(|offset| *offset >= fetched.from));
             }
         }
     }
@@ -882,44 +888,53 @@ fn consumer_that_is_dropped_leaves_no_call_waiting() {
     assert!(handle.metadata().view().fatal.is_some());
 }
 
-/// Whatever happens to brokers, leaders and sessions: each record once, in order.
+/// Whatever happens to brokers, leaders and sessions: each record once, in order. And neither a paused partition nor one with an endless
+/// backlog keeps the others from being read.
 #[test]
 fn consumer_26_random_faults_skip_or_repeat_no_record() {
     for seed in 0..25 {
         let mut chance = SmallRng::seed_from_u64(seed);
         let mut consumer = Consumer::new(&[1, 2, 3, 1], &[("fetch.max.bytes", "8000")]);
         consumer.assign(&[(0, 0), (1, 0), (2, 0), (3, 0)]);
-        let mut lengths = [0; 4];
-        for _ in 0..40 {
-            let partition = chance.random_range(0..4_i32);
+        for _ in 0..50 {
+            let id = chance.random_range(0..4_i32);
             let broker = chance.random_range(1..=3);
-            match chance.random_range(0..8) {
-                0 => {
-                    let partition = usize::try_from(partition).expect("positive");
-                    consumer.cluster().move_leader("t", partition, broker);
-                }
+            match chance.random_range(0..10) {
+                0 => consumer.cluster().move_leader("t", usize::try_from(id).expect("positive"), broker),
                 1 => consumer.harness.disconnect(broker, "reset"),
                 2 => consumer.logs().sessions.clear(),
                 3 => consumer.harness.peer.broker(broker).silent ^= true,
-                _ => {
-                    let count = chance.random_range(1..30);
-                    consumer.append(partition, count);
-                    lengths[usize::try_from(partition).expect("positive")] += count;
-                }
+                4 => _ = consumer.handle.pause(&partition(id)),
+                5 => _ = consumer.handle.resume(&partition(id)),
+                _ => consumer.append(id, chance.random_range(1..30)),
             }
             let time = ms(chance.random_range(0..700));
             // Sometimes the application is busy elsewhere.
             if chance.random_bool(0.3) { consumer.harness.advance(time) } else { consumer.run(time) }
         }
         (1..=3).for_each(|id| consumer.harness.peer.broker(id).silent = false);
-        consumer.run(secs(90));
-        let read = (0..).zip(lengths).filter(|(_, length)| *length > 0);
-        let read = read.map(|(id, length)| (id, all(0..i64::try_from(length).expect("few records"))));
-        assert_eq!(
-            consumer.read,
-            read.collect::<BTreeMap<_, _>>(),
-            "seed {seed}, errors {:?}",
-            consumer.errors
-        );
+        (0..4).for_each(|id| consumer.append(id, chance.random_range(1..60)));
+        consumer.harness.advance(secs(60));
+        let is_complete = |consumer: &Consumer, id| {
+            consumer.read.get(&id) == Some(&all(0..consumer.logs().logs[&("t".to_owned(), id)].end()))
+        };
+
+        let (paused, busy) = (chance.random_range(0..4), chance.random_range(0..4));
+        (0..4).for_each(|id| _ = consumer.handle.resume(&partition(id)));
+        consumer.handle.pause(&partition(paused));
+        let deadline = consumer.harness.now + secs(30);
+        while let Some(id) = (0..4).find(|&id| id != paused && id != busy && !is_complete(&consumer, id)) {
+            assert!(consumer.harness.now < deadline, "seed {seed}: partition {id} is not read to its end");
+            consumer.append(busy, 10);
+            consumer.harness.advance(ms(100));
+            if let Poll::Ready(Some(polled)) = consumer.poll() {
+                consumer.note_poll(polled);
+            }
+        }
+
+        consumer.handle.resume(&partition(paused));
+        consumer.run(secs(30));
+        let Consumer { read, errors, .. } = &consumer;
+        assert!((0..4).all(|id| is_complete(&consumer, id)), "seed {seed}: {read:?}, errors {errors:?}");
     }
 }
