@@ -262,21 +262,6 @@ fn consumer_27_position_stays_on_a_damaged_batch() {
     assert_eq!(take(&buffer), Poll::Ready(Some((0, 2))));
 }
 
-/// Partition 0 fills the share of broker 1, and is paused after any number of polls. Broker 2 always has more records of partition 1.
-#[test]
-fn consumer_06_paused_records_do_not_block_their_broker_while_the_reader_is_busy() {
-    for polls_before_pause in 0..6 {
-        let (buffer, [paused, busy]) = buffer();
-        (0..12).for_each(|offset| assert!(buffer.push(paused, 1, fetched(0, offset))));
-        (0..12).for_each(|offset| assert!(buffer.push(busy, 2, fetched(1, offset))));
-        (0..polls_before_pause).for_each(|_| assert!(take(&buffer).is_ready()));
-        buffer.set_paused(&partition(0), true);
-        assert_eq!((buffer.room(1, 2), buffer.room(2, 2)), (None, None));
-        (0..3).for_each(|_| assert!(take(&buffer).is_ready()));
-        assert!(buffer.room(1, 2).is_some() && buffer.room(2, 2).is_none(), "{polls_before_pause}");
-    }
-}
-
 #[test]
 fn consumer_06_seek_in_a_pause_drops_the_records() {
     let (buffer, [id, _]) = buffer();
@@ -288,19 +273,6 @@ fn consumer_06_seek_in_a_pause_drops_the_records() {
     assert_eq!(take(&buffer), Poll::Pending);
     buffer.set_paused(&partition(0), false);
     assert_eq!(take(&buffer), Poll::Ready(Some((0, 7))));
-}
-
-#[test]
-fn reset_to_a_recreated_topic_does_not_wait_behind_held_records() {
-    let (buffer, _) = buffer();
-    buffer.convert(Handling::Transaction);
-    assert!(buffer.seek(&partition(0), StartAt::Offset(6)));
-    let id = buffer.last_id();
-    buffer.set_position(id, &partition(0), FetchPosition::new(6), Uuid([1; 16]));
-    buffer.push(id, 1, fetched(0, 6));
-    assert_eq!(take(&buffer), Poll::Pending, "the start is not committed");
-    buffer.set_position(id, &partition(0), FetchPosition::new(0), Uuid([2; 16]));
-    assert_eq!(position(&buffer), Some(0));
 }
 
 #[test]

@@ -561,7 +561,16 @@ impl FakeGroup {
         let mut responses = Vec::new();
         for topic in asked.topics {
             let known = cluster.topics.iter().find(|(_, known)| known.id == topic.topic_id);
-            let Some((name, _)) = known else { continue };
+            let Some((name, _)) = known else {
+                let refused = topic.partitions.iter().map(|wanted| PartitionData {
+                    partition_index: wanted.partition,
+                    error_code: ErrorCode::UNKNOWN_TOPIC_ID,
+                    ..Default::default()
+                });
+                let (topic_id, partitions) = (topic.topic_id, refused.collect());
+                responses.push(FetchableTopicResponse { topic_id, partitions, ..Default::default() });
+                continue;
+            };
             for wanted in topic.partitions {
                 let partition = TopicPartition::new(name.as_str(), wanted.partition);
                 let end = self.logs.get(&partition).copied().unwrap_or(0);

@@ -12,6 +12,7 @@ mod world;
 
 use std::collections::BTreeMap;
 
+use milena_core::consumer::StartAt;
 use milena_core::consumer::group::RebalanceEvent;
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest};
 use milena_protocol::{ApiKey, ErrorCode};
@@ -606,32 +607,59 @@ fn consumer_51_heartbeat_contains_only_changed_fields() {
     assert_eq!(last.member_epoch, -1, "consumer_59");
 }
 
-/// Members join, leave, stall and fail, and the coordinator moves. No partition may have two owners, and each
-/// record must be read.
+/// Members join, leave, stall, rewind and fail, and the coordinator moves. Members that commit in transactions also seek, and their topic
+/// is recreated. No partition may have two owners, and each record must be read.
 #[test]
 fn consumer_43_random_groups_skip_no_record() {
-    for seed in 0..12 {
+    for seed in 0..20 {
         let mut chance = SmallRng::seed_from_u64(seed);
         let mut world = World::new(5);
-        let set: &[_] = [&[][..], &[COOPERATIVE], &[ASSIGNED]][seed as usize % 3];
-        world.add(set);
-        for _ in 0..25 {
+        let kinds: [(&[_], bool); 5] = [
+            (&[], false),
+            (&[COOPERATIVE], false),
+            (&[ASSIGNED], false),
+            (&[], true),
+            (&[COOPERATIVE], true),
+        ];
+        let (set, has_sessions) = kinds[seed as usize % kinds.len()];
+        let add_member = if has_sessions { World::add_session } else { World::add };
+        add_member(&mut world, set);
+        // A rebalance restarts a partition that is stuck, which would hide that. So some sessions stay alone.
+        let members_max = if has_sessions { chance.random_range(1..=2) } else { 4 };
+        for _ in 0..30 {
             let member = chance.random_range(0..world.members.len());
-            match chance.random_range(0..7) {
-                0 if world.alive().count() < 4 => drop(world.add(set)),
+            match chance.random_range(0..10) {
+                0 if world.alive().count() < members_max => _ = add_member(&mut world, set),
                 1 if world.alive().count() > 1 => world.kill(member),
                 2 => world.group().node = chance.random_range(2..=3),
                 3 => world.members[member].polls ^= true,
                 4 => world.members[member].harness.disconnect(2, "reset"),
+                5 if has_sessions => world.recreate_topic(),
+                6 | 7 => {
+                    let member = &mut world.members[member];
+                    if has_sessions {
+                        for partition in &member.owned {
+                            member.handle.consumer().seek(partition, StartAt::Offset(0));
+                        }
+                    } else {
+                        member.handle.rewind().expect("the application owns the consumer");
+                    }
+                    member.polls = chance.random();
+                }
                 _ => world.append(chance.random_range(1..9)),
             }
             world.run(ms(chance.random_range(0..4_000)));
         }
+        world.append(1);
         world.members.iter_mut().for_each(|member| member.polls = true);
-        world.run(secs(60));
+        let logs = world.group().logs.clone();
+        for _ in 0..60 {
+            if world.group().committed != logs {
+                world.run(secs(1));
+            }
+        }
         world.settle();
         world.run(secs(10));
-        let logs = world.group().logs.clone();
         for (partition, end) in logs {
             let mut read: Vec<i64> = world
                 .members

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use milena_core::client::Pending;
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::ConsumerEngine;
 use milena_core::consumer::group::{
     CommitMode, CommitScope, GroupConfig, GroupEvent, GroupHandle, PendingCommit, PendingCommitted,
     RebalanceEvent, TopicSelection,
 };
+use milena_core::consumer::{ConsumerEngine, Handling};
 use milena_core::engine::Event;
 use milena_core::error::{Error, ErrorKind};
 use milena_core::time::WallClock;
-use milena_protocol::{ApiKey, ErrorCode, Request};
+use milena_protocol::{ApiKey, ErrorCode, Request, Uuid};
 
 use super::coordinator::FakeGroup;
 use crate::support::{FakeCluster, Harness, Peer, PeerRequest, START, config, ms, secs};
@@ -44,6 +44,10 @@ pub struct Member {
     /// Whether the application commits all its records in the `revoked` callback.
     pub commits_when_revoked: bool,
     callback_commit: Option<PendingCommit>,
+    /// The group that gets the member's transactions, if the application works like a `TransactSession`.
+    transacts_with: Option<Arc<Mutex<FakeGroup>>>,
+    /// The ids of the topics that [`World::recreate_topic`] has deleted. Their records are not in `read`.
+    deleted_topics: Vec<Uuid>,
     pub is_alive: bool,
 }
 
@@ -73,6 +77,14 @@ impl World {
     pub fn add(&mut self, set: &[(&str, &str)]) -> usize {
         let number = self.add_unsubscribed(set);
         self.members[number].subscribe(&["t"]);
+        number
+    }
+
+    /// Like [`add`](Self::add), but the application commits in transactions. Only for the classic protocol.
+    pub fn add_session(&mut self, set: &[(&str, &str)]) -> usize {
+        let number = self.add(&[set, &[("enable.auto.commit", "false")]].concat());
+        self.members[number].handle.convert(Handling::Transaction);
+        self.members[number].transacts_with = Some(Arc::clone(&self.group));
         number
     }
 
@@ -119,7 +131,11 @@ impl World {
     pub fn add_unsubscribed(&mut self, set: &[(&str, &str)]) -> usize {
         let number = self.members.len();
         let mut peer = Peer::new(3);
-        peer.cluster.create("t", &vec![1; self.partitions]);
+        let deleted_topics = self.members.first().map_or(Vec::new(), |first| first.deleted_topics.clone());
+        // Each member has its own copy of the cluster, in which the id of a topic is its serial number.
+        for _ in 0..=deleted_topics.len() {
+            peer.cluster.create("t", &vec![1; self.partitions]);
+        }
         for api in [
             ApiKey::FindCoordinator,
             ApiKey::JoinGroup,
@@ -161,6 +177,8 @@ impl World {
             polls: true,
             commits_when_revoked: false,
             callback_commit: None,
+            transacts_with: None,
+            deleted_topics,
             is_alive: true,
         });
         number
@@ -237,6 +255,19 @@ impl World {
         self.group().logs.values_mut().for_each(|end| *end += count);
     }
 
+    /// Replaces the topic by an empty one, for which the group has no offsets.
+    pub fn recreate_topic(&mut self) {
+        for member in &mut self.members {
+            let cluster = &mut member.harness.peer.cluster;
+            member.deleted_topics.push(cluster.topic("t").id);
+            cluster.create("t", &vec![1; self.partitions]);
+            member.read.clear();
+        }
+        let mut group = self.group();
+        group.logs.values_mut().for_each(|end| *end = 0);
+        group.committed.clear();
+    }
+
     /// Kills a member. It does not leave the group.
     pub fn kill(&mut self, number: usize) {
         self.members[number].is_alive = false;
@@ -261,6 +292,27 @@ impl Member {
             self.handle.begin_poll(None);
         }
         self.handle.end_poll(self.harness.now);
+        self.end_transaction();
+    }
+
+    /// Commits the offsets of a session at once, or aborts if the coordinator would refuse them.
+    fn end_transaction(&self) {
+        let Some(group) = &self.transacts_with else { return };
+        let mut group = group.lock().expect("no panic");
+        if let Ok(transaction) = self.handle.transaction_offsets()
+            && transaction.generation == group.generation
+            && group.members.contains_key(&transaction.member_id)
+            && !transaction.offsets.iter().any(|offset| self.deleted_topics.contains(&offset.topic_id))
+        {
+            let offsets = &transaction.offsets;
+            group.committed.extend(offsets.iter().map(|offset| (offset.partition.clone(), offset.offset)));
+            (transaction.on_commit)(offsets);
+        } else {
+            // The handle refuses the rewind of a session, unless it comes from a `TransactLoop`.
+            self.handle.convert(Handling::NextPoll);
+            self.handle.rewind().expect("the application owns the consumer");
+            self.handle.convert(Handling::Transaction);
+        }
     }
 
     /// Handles one event. Returns false if there is none, or if the callback waits for a commit.
@@ -289,6 +341,7 @@ impl Member {
                 self.handle.complete_rebalance_event(&event, true);
                 self.events.push(event);
             }
+            GroupEvent::Fetched(Ok(fetched)) if self.deleted_topics.contains(&fetched.topic_id) => {}
             GroupEvent::Fetched(Ok(fetched)) => {
                 assert!(self.owned.contains(&fetched.partition), "{} is not owned", fetched.partition);
                 let read = self.read.entry(fetched.partition.clone()).or_default();
