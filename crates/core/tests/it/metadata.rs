@@ -715,22 +715,28 @@ fn same_seed_gives_the_same_history() {
 #[test]
 fn metadata_73_only_working_broker_is_asked_again_after_a_failure() {
     for seed in 0..64 {
-        let is_set = |bit: u8| (seed >> bit) & 1 == 1;
-        let mut config = config(3);
+        let is_set = |bit: i32| (seed >> bit) & 1 == 1;
+        let brokers = if is_set(5) { 2 } else { 3 };
+        let mut config = config(brokers);
         if is_set(0) {
             config.suspicion_floor = ms(0);
         }
         if is_set(1) {
             config.reconnect_backoff = ms(0);
         }
-        let mut peer = Peer::new(3);
-        peer.cluster.create("t", &[1]);
-        for broker in [2, 3] {
-            peer.broker(broker.into()).reach = if is_set(broker) { Reach::BlackHole } else { Reach::Refuses };
+        let mut peer = Peer::new(brokers);
+        for broker in 2..=brokers {
+            peer.broker(broker).reach = if is_set(broker) { Reach::BlackHole } else { Reach::Refuses };
         }
+        let mut client = Client::seeded(peer, &config, seed);
+        if is_set(4) {
+            // The responses without the topic make the client prefer the other brokers (behaviour metadata_63).
+            assert!(client.wait("t", None, ms(400)).0.is_err());
+        }
+        let peer = &mut client.harness.peer;
+        peer.cluster.create("t", &[1]);
         let mut first_reply = Some(Reply::Disconnect);
         peer.script(ApiKey::Metadata, move |_, _| first_reply.take().unwrap_or(Reply::AsUsual));
-        let mut client = Client::seeded(peer, &config, seed);
         client.handle.metadata().want_topic("t");
         assert_eq!(client.wait("t", None, secs(2)).0, Ok(()), "seed {seed}");
     }

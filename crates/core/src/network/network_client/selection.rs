@@ -83,9 +83,9 @@ impl NetworkClient {
             };
             let is_stalled = readiness == NodeReadiness::Ready
                 && (self.is_unresponsive(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
-            // Unresponsive brokers take turns. Without a reconnect backoff, one that refuses connections could otherwise win every time.
-            let takes_turns =
-                readiness == NodeReadiness::CanConnect && state.responsiveness.is_unresponsive();
+            // Brokers that have failed take turns. Without a reconnect backoff, one that refuses connections could otherwise win every time.
+            let has_failed = state.responsiveness.is_unresponsive() || state.setup.failed_attempts > 0;
+            let takes_turns = readiness == NodeReadiness::CanConnect && has_failed;
             let last_attempt_at = takes_turns.then_some(state.setup.started_at);
             let order = (
                 rank,
