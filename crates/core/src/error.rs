@@ -359,7 +359,6 @@ impl Error {
         self.retriable(false).edit(|details| details.is_abortable = !details.is_fatal)
     }
 
-    /// Changes this error, but not its clones.
     /// Marks an error of a producer as [`Unavailable`] if any other record for that topic would have failed too. A processor then waits for
     /// the cluster or its operator, instead of turning all of its input into dead letters.
     pub fn of_producer(self) -> Self {
@@ -368,12 +367,23 @@ impl Error {
                 true
             }
             ErrorKind::UnknownTopic | ErrorKind::NotAuthorized | ErrorKind::NotAuthenticated => true,
-            ErrorKind::Refused => self.is_retriable(),
+            ErrorKind::Refused if self.is_retriable() => true,
+            // A broker blames a record only with these codes. Without a code, the producer itself has refused the record.
+            ErrorKind::Refused if !self.is_fatal() => !matches!(
+                self.code(),
+                None | Some(
+                    ErrorCode::INVALID_RECORD
+                        | ErrorCode::INVALID_TIMESTAMP
+                        | ErrorCode::INVALID_TOPIC_EXCEPTION
+                        | ErrorCode::POLICY_VIOLATION
+                )
+            ),
             _ => false,
         };
         self.edit(|details| details.outage = is_outage.then_some(Unavailable))
     }
 
+    /// Changes this error, but not its clones.
     fn edit(mut self, change: impl FnOnce(&mut Details)) -> Self {
         change(Arc::make_mut(&mut self.0));
         self

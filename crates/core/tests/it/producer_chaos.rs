@@ -1,5 +1,5 @@
 //! Tests the producer with random faults. The simulated logs check sequence numbers like Kafka's. All acknowledged records must be written
-//! once and in order.
+//! once and in order. A failure that its record has not caused must be marked as an outage, or a processor would make a dead letter of it.
 //!
 //! `MILENA_SEEDS=5000 cargo test -p milena-core --test it producer_chaos` runs more seeds, `MILENA_SEED=17` runs one of them.
 
@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use milena_core::config::ProducerConfig;
 use milena_core::engine::Event;
+use milena_core::error::{Error, Unavailable};
 use milena_core::network::ConnectionId;
 use milena_core::producer::Delivery;
 use milena_protocol::ErrorCode;
@@ -40,6 +41,9 @@ fn chaotic_config(rng: &mut SmallRng) -> ProducerConfig {
     config.client.max_in_flight = rng.random_range(1..=5);
     if rng.random_bool(0.2) {
         config.compression = milena_protocol::records::Compression::Lz4;
+    }
+    if rng.random_bool(0.2) {
+        config.retries = rng.random_range(1..4);
     }
     config
 }
@@ -171,6 +175,10 @@ fn check(test: &mut Test, sent: Vec<Sent>, seed: u64) {
     for Sent { partition, value, mut delivery } in sent {
         let log = &logs[usize::try_from(partition).expect("valid")];
         let outcome = delivery.result().unwrap_or_else(|| panic!("seed {seed}: {value} has no outcome"));
+        if let Err(cause) = &outcome {
+            let is_outage = Unavailable::is_cause_of(&Error::of_delivery(cause, delivery.maybe_written()));
+            assert_eq!(is_outage, cause.code() != Some(ErrorCode::MESSAGE_TOO_LARGE), "seed {seed}: {cause}");
+        }
         if let Ok(metadata) = outcome {
             let at = log.iter().position(|logged| *logged == value);
             let at = at.unwrap_or_else(|| panic!("seed {seed}: {value} was acknowledged and is lost")) as i64;
