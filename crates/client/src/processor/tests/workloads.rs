@@ -151,7 +151,9 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
         let now = self.instant();
         self.scheduler.advance(now);
         self.has_opened |= self.scheduler.counts().is_breaker_open;
+        let mut has_committed = false;
         while let Some(action) = self.scheduler.next_action() {
+            has_committed |= matches!(action, Action::CommitLast(_));
             match action {
                 Action::Cancel(task) => self.running.retain(|(_, other), _| *other != task.0),
                 Action::Store(reader, position) => _ = self.stored.insert(reader.0, position.offset),
@@ -160,7 +162,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 Action::Poll(_) | Action::Release(_) => {}
             }
         }
-        self.fetch() || self.scheduler.has_ready_jobs()
+        self.fetch() || has_committed || self.scheduler.has_ready_jobs()
     }
 
     fn fetch(&mut self) -> bool {
@@ -379,17 +381,45 @@ fn processor_15_each_of_several_outages_gets_few_calls() {
     }
 }
 
+/// No handler ever succeeds: each record is bad, or its partition moves to another member during the outage.
 #[test]
-fn processor_15_breaker_closes_after_an_outage_if_all_records_are_bad() {
-    for case in cases((25, 4_000), |rng| (rng.random_range(20..500), rng.random_range(3_000..30_000))) {
-        let (records, returns_at) = case;
+fn processor_15_breaker_closes_after_an_outage_without_a_success() {
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Rebalance {
+        Keeps,
+        Revokes,
+        Loses,
+    }
+    use Rebalance::{Keeps, Loses, Revokes};
+
+    let generate = |rng: &mut SmallRng| {
+        let partitions = 0..rng.random_range(1..4);
+        let rebalances = partitions.map(|_| [Keeps, Revokes, Loses][rng.random_range(0..3)]).collect();
+        (rng.random_range(20..500), rng.random_range(3_000..30_000), rebalances)
+    };
+    for case in cases((25, 4_000, vec![Keeps]), generate) {
+        let (records, returns_at, ref rebalances) = case;
         let handler = |call: Call| vec![if call.started_at < returns_at { Outage } else { Refusal }];
         let mut service = Service::new(defaults(10, None), handler);
-        service.produce(0, 0..records);
+        (0..rebalances.len()).for_each(|partition| service.produce(partition, 0..records));
+        service.run_until(3_000);
+        for (partition, rebalance) in rebalances.iter().enumerate() {
+            match rebalance {
+                Keeps => {}
+                Revokes => service.scheduler.revoke(ReaderId(partition), service.instant()),
+                Loses => service.scheduler.lose(ReaderId(partition)),
+            }
+        }
         service.run_until(returns_at + 5_000);
         let counts = service.scheduler.counts();
-        assert!(
-            service.has_opened && !service.scheduler.is_breaker_open() && counts.dead_letters == records,
+        assert!(service.has_opened && !counts.is_breaker_open, "{case:?}");
+        for partition in (0..rebalances.len()).filter(|partition| rebalances[*partition] == Keeps) {
+            assert!(!service.scheduler.is_breaker_open(), "{case:?}");
+            assert_eq!(service.stored[&partition] as u64, records, "{case:?}");
+        }
+        assert_eq!(
+            counts.dead_letters,
+            service.calls.iter().filter(|call| call.started_at >= returns_at).count() as u64,
             "{case:?}"
         );
     }
