@@ -237,8 +237,11 @@ impl Processor {
             run.observer = self.observer;
         }
         let result = run.run(&mut partitions, shutdown, |task| tasks.run(task)).await;
-        let closed = partitions.close(CLOSE_TIMEOUT).await;
-        result.and(closed)
+        // The run has waited for its last commits, and has their result. With auto-commit, the close only repeats them.
+        if let Err(error) = partitions.close(CLOSE_TIMEOUT).await {
+            tracing::warn!(%error, "the processor may not have left its group");
+        }
+        result
     }
 
     fn rules(&self) -> Result<Rules> {
