@@ -16,32 +16,41 @@ use crate::error::BoxError;
 /// If the call returns an error, or takes longer than the `handler_timeout`, the dependency is at fault and not the record. The
 /// processor then retries the record without using one of its attempts, so an outage never turns good records into dead letters.
 ///
-/// An error that the record has caused would be retried forever. Return it as part of the call's `Ok` value instead:
+/// An error that the record has caused would be retried forever. Turn it into a value of the call instead:
 ///
 /// ```
 /// # use std::io;
 /// # async fn insert(_: &str) -> io::Result<()> { Ok(()) }
 /// # async fn save(row: &str) -> Result<(), milena::BoxError> {
-/// let inserted = milena::dependency(async {
+/// let rejection = milena::dependency(async {
 ///     match insert(row).await {
-///         Err(error) if error.kind() != io::ErrorKind::InvalidData => Err(error), // the database is at fault
-///         answer => Ok(answer),
+///         Ok(()) => Ok(None),
+///         Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(Some(error)), // the record is at fault
+///         Err(error) => Err(error),                                                    // the database is at fault
 ///     }
 /// });
-/// inserted.await??;
+/// if let Some(error) = rejection.await? {
+///     return Err(error.into());
+/// }
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// The handler must await this function itself. A task or a timeout returns the call's error inside of its own `Ok` value, so flatten
-/// the two results, as in `dependency(async { Ok::<_, BoxError>(spawn_blocking(query).await??) })`. Milena's producer and its schema
-/// serializers need no wrapping, because they report their own outages.
+/// A task or a timeout returns the database's error inside its own `Ok` value, where it would be blamed on the record. So a call that
+/// returns a `Result` within a `Result` does not compile ("type annotations needed"). Flatten the two, as in
+/// `dependency(async { Ok::<_, BoxError>(spawn_blocking(query).await??) })`.
+///
+/// The handler must await this function itself. Milena's producer and its schema serializers need no wrapping, because they report their
+/// own outages.
 ///
 /// # Errors
 /// The error of the call. A processor also recognises it as the source of another error, and within an `anyhow::Error`.
-pub async fn dependency<T, E: Into<BoxError>>(
+pub async fn dependency<T, E: Into<BoxError>, FlattenTheNestedResult>(
     call: impl IntoFuture<Output = Result<T, E>>,
-) -> Result<T, DependencyError> {
+) -> Result<T, DependencyError>
+where
+    T: NotAResult<FlattenTheNestedResult>, // Write `dependency(async { Ok::<_, BoxError>(call.await??) })`.
+{
     let _mark = WaitMark::for_dependency();
     let result = call.await;
     with_open_waits(|waits| {
@@ -53,6 +62,17 @@ pub async fn dependency<T, E: Into<BoxError>>(
     });
     result.map_err(|cause| DependencyError(cause.into()))
 }
+
+/// Keeps [`dependency`] from accepting a nested `Result`. It is not part of the API.
+///
+/// Rust has no negative bounds. Instead, two implementations apply to a `Result`, so the compiler cannot infer the parameter. Its error
+/// shows the name of that parameter and the line of the bound, which is why both contain advice.
+#[doc(hidden)]
+pub trait NotAResult<Choice> {}
+
+impl<T> NotAResult<()> for T {}
+
+impl<T, E> NotAResult<DependencyError> for Result<T, E> {}
 
 /// The error of a call within [`dependency`].
 #[derive(Debug)]

@@ -31,7 +31,9 @@ impl Worker {
         &self,
         task: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        milena::dependency(self.spawn(task)?).await.map_err(stopped)?
+        // The task marks its own outages, because the registry can also refuse a record. The tuple passes its result on unchanged.
+        let task = self.spawn(async { (task.await,) })?;
+        milena::dependency(task).await.map_err(stopped)?.0
     }
 }
 
