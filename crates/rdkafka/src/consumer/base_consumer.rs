@@ -280,6 +280,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     fn revoke_empty_assignment(&self) -> bool {
         let is_owed = self.owes_empty_revocation.swap(false, Ordering::Relaxed);
         if is_owed {
+            self.core.awaits_assignment_change.store(true, Ordering::Release);
             self.context().rebalance(
                 self,
                 RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS,
@@ -297,13 +298,13 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             }
         };
         let is_assignment = matches!(event, RebalanceEvent::Assigned(_));
-        if !is_assignment && partitions.is_empty() {
-            self.revoke_empty_assignment();
+        if !is_assignment && partitions.is_empty() && !self.owes_empty_revocation.load(Ordering::Relaxed) {
             self.core.group().complete_rebalance_event(event, true);
             return;
         }
         let is_eager = self.rebalance_protocol() == RebalanceProtocol::Eager;
-        self.owes_empty_revocation.store(is_eager && partitions.is_empty(), Ordering::Relaxed);
+        self.owes_empty_revocation
+            .store(is_assignment && is_eager && partitions.is_empty(), Ordering::Relaxed);
         self.core.note_membership();
         // Keep new partitions paused until the program has assigned them.
         for name in partitions {

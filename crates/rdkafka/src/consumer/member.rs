@@ -216,7 +216,8 @@ impl ConsumerCore {
     pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str], revokes_all: bool) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let selection = selection_of(topics).map_err(KafkaError::Subscription)?;
-        if !self.is_managed() {
+        // While a revocation is open, only the program may unassign.
+        if !self.is_managed() && !self.awaits_assignment_change.load(Ordering::Acquire) {
             self.change_assignment(|_| true, &TopicPartitionList::new())?;
         } else if revokes_all {
             self.group().select(None);
