@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use milena_broker::{EmbeddedCluster, FaultGuard, Intercept, InterceptAction, NewRecord};
@@ -39,7 +40,7 @@ impl ScriptCluster {
         let builder = EmbeddedCluster::builder()
             .brokers(1)
             .runtime(tokio::runtime::Handle::current())
-            .session_timeout(std::time::Duration::from_secs(60));
+            .session_timeout(Duration::from_secs(60));
         let cluster =
             SETTINGS.iter().fold(builder, |builder, (name, value)| builder.set(name, value)).start().await?;
         // Otherwise the first search for the coordinator fails, and librdkafka waits a second.
@@ -152,6 +153,7 @@ impl ScriptCluster {
         let key = (0..100).filter_map(ApiKey::from_i16).find(|key| key.name() == api);
         let requests = Intercept::on(key.with_context(|| format!("unknown API `{api}`"))?).client_id(&client);
         let action = match error {
+            "delay" => InterceptAction::delay(Duration::from_millis(200)),
             "disconnect" => InterceptAction::disconnect(),
             "lost-response" => InterceptAction::disconnect_after_handling(),
             name => InterceptAction::error(parse_error(name)?),

@@ -30,7 +30,7 @@ const COMMITTING: &[&str] = &[
     "store-list $P=$N(|/note)",
     "commit (sync|async)",
     "commit sync",
-    "commit (sync|async) $P=$N(|/note)",
+    "commit (sync|async|repeatedly) $P=$N(|/note)",
     "poll $P (1|2) commit",
     "failing-commit (COORDINATOR_LOAD_IN_PROGRESS|OFFSET_METADATA_TOO_LARGE|GROUP_AUTHORIZATION_FAILED) (|$P=$N)",
 ];
@@ -147,7 +147,10 @@ impl ScriptWriter {
 
     fn write_group_settings(&mut self, has_commit_timer: bool) {
         self.sometimes(0.6, "set (partition.assignment.strategy (roundrobin|cooperative-sticky|cooperative-sticky)|group.protocol consumer)");
-        self.sometimes(0.3, "override rebalance");
+        if self.sometimes(0.4, "override rebalance") {
+            self.sometimes(0.4, "on revoke defer");
+            self.sometimes(0.25, "on assign defer");
+        }
         for hook in HOOKS {
             self.sometimes(0.12, hook);
         }

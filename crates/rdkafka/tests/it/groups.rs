@@ -9,7 +9,7 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Reb
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::Producer as _;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use rdkafka::{ClientContext, Offset, TopicPartitionList};
+use rdkafka::{ClientContext, Offset};
 
 use crate::support::*;
 
@@ -399,56 +399,4 @@ fn rdkafka_67_lost_partition_has_its_position_and_cannot_commit() {
     });
     assert_eq!(first_offset(&consumer.position().unwrap()), Offset::Offset(1));
     assert!(consumer.commit_consumer_state(CommitMode::Sync).is_err());
-}
-
-#[test]
-fn lookup_of_committed_offsets_does_not_wait_for_later_commits() {
-    let cluster = TestCluster::new(1, 1);
-    cluster.0.broker_round_trip_time(1, Duration::from_millis(30)).unwrap();
-    let consumer = cluster.consumer(1, &[("enable.auto.commit", "false")]);
-    let commit = || consumer.commit(&list(1, Offset::Offset(7)), CommitMode::Async).unwrap();
-    commit();
-    std::thread::scope(|scope| {
-        let lookup = scope.spawn(|| consumer.committed(LONG));
-        while !lookup.is_finished() {
-            commit();
-            consumer.poll(Duration::from_millis(5));
-        }
-        assert_eq!(first_offset(&lookup.join().unwrap().unwrap()), Offset::Offset(7));
-    });
-}
-
-#[test]
-fn rdkafka_20_revocation_waits_for_an_unassign_after_its_callback() {
-    #[derive(Default)]
-    struct Deferring(AtomicBool);
-
-    impl ClientContext for Deferring {}
-
-    impl ConsumerContext for Deferring {
-        fn rebalance(
-            &self,
-            consumer: &BaseConsumer<Self>,
-            code: RDKafkaRespErr,
-            list: &mut TopicPartitionList,
-        ) {
-            if code == RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS {
-                consumer.assign(list).unwrap();
-            } else {
-                self.0.store(true, Ordering::SeqCst);
-            }
-        }
-    }
-
-    let cluster = TestCluster::new(1, 1);
-    cluster.fill(1, 1, 1);
-    let consumer = member::<Deferring>(&cluster, "t", &[("enable.auto.commit", "false")]);
-    assert_eq!(next_offset(&consumer), 0);
-    consumer.subscribe(&["t", "^other$"]).unwrap();
-    assert_eventually(|| consumer.poll(SHORT).is_none() && consumer.context().0.load(Ordering::SeqCst));
-    cluster.fill(1, 1, 1);
-    assert!(consumer.poll(SHORT).is_none());
-    consumer.commit_consumer_state(CommitMode::Sync).unwrap();
-    consumer.unassign().unwrap();
-    assert_eq!(next_offset(&consumer), 1);
 }

@@ -241,7 +241,7 @@ impl<C: HookContext> ScriptGroup<C> {
             let subscription = member.consumer.subscription().expect("the consumer has a group");
             let topics: BTreeSet<_> =
                 subscription.elements().iter().map(|element| element.topic().to_owned()).collect();
-            if topics != member.topics {
+            if topics != member.topics || !member.state().deferred_rebalances.is_empty() {
                 return false;
             }
             if !topics.is_empty() {

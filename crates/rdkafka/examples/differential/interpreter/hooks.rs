@@ -1,9 +1,10 @@
 //! The rebalance callbacks of a consumer, and the calls that a script can make both inside and outside of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::sync::{OnceLock, Weak};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rdkafka::consumer::base_consumer::PartitionQueue;
@@ -15,6 +16,9 @@ use rdkafka::{ClientContext, TopicPartitionList};
 use super::host::{Host, PARTITIONS, topic_and_index};
 use super::wait::{STUCK_TIMEOUT, wait_for};
 use super::words::{self, parse_list, parse_number, parse_offset, partition_names, show_list, show_result};
+
+/// How long `on revoke defer` and `on assign defer` wait. In this time, a client that does not wait for the program can finish a rebalance.
+const DEFERRAL: Duration = Duration::from_millis(700);
 
 /// How far the program has read a partition since its assignment or its last seek.
 #[derive(Default)]
@@ -39,6 +43,13 @@ pub(super) struct RebalanceCall {
     pub(super) results: Vec<(String, String)>,
 }
 
+/// A callback of [`OwnRebalance`] that has returned without changing the assignment.
+pub(super) struct DeferredRebalance {
+    is_assignment: bool,
+    list: TopicPartitionList,
+    due_at: Instant,
+}
+
 /// What the program knows about its consumer.
 #[derive(Default)]
 pub(super) struct ProgramState {
@@ -52,6 +63,7 @@ pub(super) struct ProgramState {
     /// Whether a call of the program has given up all partitions, and their revocation has not arrived yet.
     pub(super) expects_revocation: bool,
     pub(super) unreported_rebalances: Vec<RebalanceCall>,
+    pub(super) deferred_rebalances: VecDeque<DeferredRebalance>,
     pub(super) has_commit_callback: bool,
 }
 
@@ -93,6 +105,7 @@ impl<C: ConsumerContext> Hooks<C> {
                 }
                 result
             }
+            ["commit", "repeatedly", offset] => return self.look_up_between_commits(consumer, offset),
             ["commit", mode, ref offsets @ ..] => consumer.commit(&parse_list(offsets), parse_mode(mode)),
             ["store-list", ref offsets @ ..] => consumer.store_offsets(&parse_list(offsets)),
             ["store", partition, offset] => {
@@ -128,6 +141,24 @@ impl<C: ConsumerContext> Hooks<C> {
             | "Seek error: Local: Unknown partition" => "not assigned".to_owned(),
             _ => result,
         }
+    }
+
+    /// Commits an offset again and again, faster than the broker answers, until another thread has looked it up.
+    fn look_up_between_commits(&self, consumer: &BaseConsumer<C>, offset: &str) -> String {
+        let commit = || _ = consumer.commit(&parse_list(&[offset]), CommitMode::Async);
+        self.host.fail_requests(&self.name, "OffsetCommit", "delay", None);
+        commit();
+        let committed = thread::scope(|scope| {
+            let lookup =
+                scope.spawn(|| consumer.committed_offsets(parse_list(&[&offset[..2]]), STUCK_TIMEOUT));
+            while !lookup.is_finished() {
+                commit();
+                thread::sleep(Duration::from_millis(20));
+            }
+            lookup.join().expect("the lookup does not panic")
+        });
+        self.host.heal(&self.name, "OffsetCommit");
+        show_list(committed)
     }
 
     fn seek(&self, consumer: &BaseConsumer<C>, partition: &str, offset: &str) -> KafkaResult<()> {
@@ -183,6 +214,33 @@ impl<C: ConsumerContext> Hooks<C> {
         self.host.observe(format!("{} {subject}", self.name), value);
     }
 
+    fn is_closing(&self) -> bool {
+        self.consumer.get().and_then(Weak::upgrade).is_none()
+    }
+
+    pub(super) fn apply_due_rebalance(&self, consumer: &BaseConsumer<C>) {
+        let due = self.state.lock().deferred_rebalances.pop_front_if(|next| next.due_at <= Instant::now());
+        if let Some(due) = due {
+            self.apply_rebalance(consumer, due.is_assignment, &due.list);
+        }
+    }
+
+    /// Changes the assignment with the program's own calls.
+    fn apply_rebalance(&self, consumer: &BaseConsumer<C>, is_assignment: bool, list: &TopicPartitionList) {
+        let change = if is_assignment { Rebalance::Assign(list) } else { Rebalance::Revoke(list) };
+        self.before_change(consumer, &change);
+        let result = match (consumer.rebalance_protocol(), is_assignment) {
+            (RebalanceProtocol::Cooperative, true) => consumer.incremental_assign(list),
+            (RebalanceProtocol::Cooperative, false) => consumer.incremental_unassign(list),
+            (_, true) => consumer.assign(list),
+            (_, false) => consumer.unassign(),
+        };
+        if result.is_err() {
+            self.observe("rebalance", show_result(result));
+        }
+        self.after_change(consumer, &change);
+    }
+
     fn before_change(&self, consumer: &BaseConsumer<C>, change: &Rebalance<'_>) {
         let (is_assignment, list) = parts_of(change);
         self.state.lock().unreported_rebalances.push(RebalanceCall {
@@ -228,10 +286,9 @@ impl<C: ConsumerContext> Hooks<C> {
         if self.state.lock().ends_with_reversal() {
             return;
         }
-        let is_closing = self.consumer.get().and_then(Weak::upgrade).is_none();
         for call in self.lines.iter().filter_map(|line| line.strip_prefix(&format!("on {hook} "))) {
             // While librdkafka closes, it answers no lookup of offsets, and after the revocation its threads end at any moment.
-            if is_closing && (call == "committed" || hook == "post-revoke") {
+            if self.is_closing() && (call == "committed" || hook == "post-revoke") {
                 continue;
             }
             let mut calls: Vec<_> =
@@ -306,18 +363,18 @@ impl ClientContext for OwnRebalance {}
 impl ConsumerContext for OwnRebalance {
     fn rebalance(&self, consumer: &BaseConsumer<Self>, code: RDKafkaRespErr, list: &mut TopicPartitionList) {
         let is_assignment = code == RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
-        let change = if is_assignment { Rebalance::Assign(list) } else { Rebalance::Revoke(list) };
-        self.0.before_change(consumer, &change);
-        let result = match (consumer.rebalance_protocol(), is_assignment) {
-            (RebalanceProtocol::Cooperative, true) => consumer.incremental_assign(list),
-            (RebalanceProtocol::Cooperative, false) => consumer.incremental_unassign(list),
-            (_, true) => consumer.assign(list),
-            (_, false) => consumer.unassign(),
-        };
-        if result.is_err() {
-            self.0.observe("rebalance", show_result(result));
+        let hooks = &self.0;
+        if !hooks.state.lock().deferred_rebalances.is_empty() {
+            hooks.observe("rebalance", "has not waited for the previous one");
         }
-        self.0.after_change(consumer, &change);
+        let deferral = if is_assignment { "on assign defer" } else { "on revoke defer" };
+        if hooks.lines.iter().any(|line| line == deferral) && !hooks.is_closing() {
+            let deferred =
+                DeferredRebalance { is_assignment, list: list.clone(), due_at: Instant::now() + DEFERRAL };
+            hooks.state.lock().deferred_rebalances.push_back(deferred);
+        } else {
+            hooks.apply_rebalance(consumer, is_assignment, list);
+        }
     }
 }
 

@@ -196,6 +196,7 @@ impl<C: HookContext> ScriptMember<C> {
             self.hold_all_except(None);
         }
         self.poll_once(None, &[], ends);
+        self.hooks().apply_due_rebalance(&self.consumer);
     }
 
     /// Polls all queues until all readable partitions are drained.
