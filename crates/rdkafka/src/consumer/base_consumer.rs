@@ -310,7 +310,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         for name in partitions {
             self.core.group().consumer().pause(name);
         }
-        self.core.awaits_assignment_change.store(!is_assignment, Ordering::Release);
+        self.core.awaits_assignment_change.store(true, Ordering::Release);
         self.is_assignment_lost.store(matches!(event, RebalanceEvent::Lost(_)), Ordering::Relaxed);
         self.context().rebalance(
             self,
@@ -325,7 +325,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
     }
 
-    /// Completes the open revocation, if there is one. Returns false if it still waits for the program.
+    /// Completes the open revocation, if there is one. Returns false if the last callback still waits for the program's change.
     fn complete_revocation(&self) -> bool {
         if self.core.awaits_assignment_change.load(Ordering::Acquire) {
             return false;
@@ -352,7 +352,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             self.core.subscription.lock().is_empty()
                 && (self.core.group().is_member() || self.owes_empty_revocation.load(Ordering::Relaxed))
         };
-        if added.count() > 0 && is_leaving() && !self.callbacks.is_locked() {
+        let is_for_callback = self.callbacks.is_locked()
+            || self.core.awaits_assignment_change.load(Ordering::Acquire)
+                && self.open_revocation.lock().is_none();
+        if added.count() > 0 && is_leaving() && !is_for_callback {
             let left = self.polls().wait(Some(Instant::now() + CLOSE_TIMEOUT), || {
                 _ = self.run_callbacks();
                 (!is_leaving()).then_some(())

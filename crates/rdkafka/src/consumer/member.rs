@@ -35,7 +35,7 @@ pub(super) struct ConsumerCore {
     pub(super) events: Arc<EventQueue>,
     pub(super) runtime: Handle,
     pub(super) commits: watch::Sender<PendingCommits>,
-    /// Set when the callback of a revocation begins, until the program changes its assignment.
+    /// Set when a rebalance callback begins, until the program changes its assignment. As with librdkafka, the next callback waits for that.
     pub(super) awaits_assignment_change: AtomicBool,
     pub(super) has_group: bool,
     pub(super) commits_automatically: bool,

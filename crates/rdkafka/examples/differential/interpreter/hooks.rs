@@ -126,6 +126,10 @@ impl<C: ConsumerContext> Hooks<C> {
             // Whether librdkafka knows a partition that is not assigned depends on when it got the metadata.
             ["pause" | "resume", _] => return "skipped".to_owned(),
             ["split", partition] => self.split(partition),
+            // librdkafka can deliver records during a long revocation, if the partition was still looking up its start.
+            ["poll-queue", _] if self.host.needs_workarounds && self.defers("revoke") => {
+                return "no record".to_owned();
+            }
             ["poll-queue", partition] => {
                 let queues = self.queues.lock();
                 let next = queues.get(partition).and_then(|queue| queue.poll(Duration::ZERO));
@@ -212,6 +216,10 @@ impl<C: ConsumerContext> Hooks<C> {
 
     pub(super) fn observe(&self, subject: impl Display, value: impl Display) {
         self.host.observe(format!("{} {subject}", self.name), value);
+    }
+
+    fn defers(&self, change: &str) -> bool {
+        self.lines.contains(&format!("on {change} defer"))
     }
 
     fn is_closing(&self) -> bool {
@@ -367,8 +375,7 @@ impl ConsumerContext for OwnRebalance {
         if !hooks.state.lock().deferred_rebalances.is_empty() {
             hooks.observe("rebalance", "has not waited for the previous one");
         }
-        let deferral = if is_assignment { "on assign defer" } else { "on revoke defer" };
-        if hooks.lines.iter().any(|line| line == deferral) && !hooks.is_closing() {
+        if hooks.defers(if is_assignment { "assign" } else { "revoke" }) && !hooks.is_closing() {
             let deferred =
                 DeferredRebalance { is_assignment, list: list.clone(), due_at: Instant::now() + DEFERRAL };
             hooks.state.lock().deferred_rebalances.push_back(deferred);
