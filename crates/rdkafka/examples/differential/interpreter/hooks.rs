@@ -177,6 +177,10 @@ impl<C: ConsumerContext> Hooks<C> {
             _ = consumer.fetch_watermarks(topic, index, STUCK_TIMEOUT);
         }
         seek()?;
+        // The lookup of this target could likewise replace the start of the next assignment.
+        if self.host.needs_workarounds && offset.parse::<i64>().is_err() {
+            _ = consumer.fetch_watermarks(topic, index, STUCK_TIMEOUT);
+        }
         self.state
             .lock()
             .assigned
