@@ -139,7 +139,7 @@ async fn records<T>(
 ) -> Result<(Vec<ConsumerRecord>, Vec<Vec<u8>>)> {
     let (mut records, mut bytes) = (Vec::new(), Vec::new());
     for value in values {
-        let (mut record, mut out) = (ConsumerRecord::new(topic, 0, 0), Serialized::default());
+        let (mut record, mut out) = (ConsumerRecord::new(topic, 0, 0), Serialized::with_buffer(Vec::new()));
         serializer.serialize(topic, Part::Value, value, &mut out).await.map_err(|error| error.to_string())?;
         record.value = Some(out.bytes.clone().into());
         records.push(record);
@@ -199,7 +199,7 @@ async fn avro(url: &str) -> Result<()> {
     let client_writer = client_avro::AvroSerializer::new(&client, Some(&own), None, write_config)?;
     let client_reader = client_avro::AvroDeserializer::new(&client, None, read_config)?;
 
-    let (mut buffer, mut out) = (Vec::new(), Serialized::default());
+    let (mut buffer, mut out) = (Vec::new(), Serialized::with_buffer(Vec::new()));
     contest!(
         "write Avro",
         quakes.len(),
@@ -265,7 +265,7 @@ async fn protobuf(url: &str) -> Result<()> {
     let client_writer = client_protobuf::ProtobufSerializer::new(&client, None, write_config)?;
     let client_reader = client_protobuf::ProtobufDeserializer::new(&client, None, read_config)?;
 
-    let (mut buffer, mut out) = (Vec::new(), Serialized::default());
+    let (mut buffer, mut out) = (Vec::new(), Serialized::with_buffer(Vec::new()));
     contest!(
         "write Protobuf",
         quakes.len(),

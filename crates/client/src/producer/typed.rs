@@ -1,19 +1,22 @@
 //! [`TypedProducer`]: serializes keys and values of any type.
 
 use std::cell::RefCell;
+use std::slice;
 
 use bytes::Bytes;
-use milena_core::record::{Header, Record};
+use milena_core::record::{Header, Record, RecordBuf};
 
 use super::client::Producer;
 use super::delivery::Delivery;
 use crate::dependency::Unavailable;
 use crate::error::{BoxError, Error, ErrorKind, Result};
-use crate::record::Part;
+use crate::record::{Headers, Part};
 
 /// Turns keys or values into bytes. The crate `milena-schemas` has serializers for Avro, Protobuf and JSON Schema.
 pub trait Serializer<T: ?Sized>: Send + Sync {
     /// Appends the serialized key or value to `out.bytes`. Implement it as an `async fn`: it may wait, for example for a registry.
+    ///
+    /// Only Milena calls this method. To use a serializer, see [`Producer::typed`] and [`serialize_record`](Self::serialize_record).
     ///
     /// # Errors
     /// The value cannot be sent to this topic.
@@ -24,10 +27,42 @@ pub trait Serializer<T: ?Sized>: Send + Sync {
         value: &T,
         out: &mut Serialized,
     ) -> impl Future<Output = Result<(), BoxError>> + Send;
+
+    /// Returns a copy of `record` whose key or value is `value`, for example to send it in a transaction. A header that described the
+    /// former bytes, such as the schema id of a forwarded record, is removed. Unlike a [`TypedProducer`], this allocates for each record.
+    ///
+    /// # Errors
+    /// An error of the serializer, as in [`TypedProducer::send`].
+    fn serialize_record(
+        &self,
+        record: Record<'_>,
+        part: Part,
+        value: &T,
+    ) -> impl Future<Output = Result<RecordBuf>> + Send
+    where
+        T: Sync,
+    {
+        async move {
+            let mut out = Serialized::with_buffer(Vec::new());
+            serialize(self, record.topic, part, value, &mut out).await?;
+            let headers = replace_headers(&record, slice::from_ref(&out));
+            let record = Record { headers: &[], forwarded_headers: Some(&headers), ..record };
+            Ok(match part {
+                Part::Key => record.key(&out.bytes).to_owned(),
+                Part::Value => record.value(&out.bytes).to_owned(),
+            })
+        }
+    }
 }
 
-/// A key or a value that a [`Serializer`] has written.
-#[derive(Clone, Debug, Default)]
+/// The output of a [`Serializer`].
+///
+/// A program does not create one, because the bytes are only correct together with their change of the record's headers.
+///
+/// ```compile_fail,E0599
+/// let out = milena::producer::Serialized::default();
+/// ```
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct Serialized {
     /// The key or the value.
@@ -40,8 +75,14 @@ pub struct Serialized {
 }
 
 impl Serialized {
+    /// Public only for the benchmark, which measures a serializer without a producer.
+    #[doc(hidden)]
+    pub fn with_buffer(bytes: Vec<u8>) -> Self {
+        Self { bytes, header_name: None, header_value: None }
+    }
+
     /// Returns the header that the record needs.
-    pub fn header(&self) -> Option<Header<'_>> {
+    fn header(&self) -> Option<Header<'_>> {
         Some(Header::new(self.header_name?, self.header_value.as_ref()?))
     }
 }
@@ -175,19 +216,28 @@ impl<V, K> TypedProducer<V, K> {
             }
             return self.producer.send(record.headers(&headers[..count])).await;
         }
-        let forwarded = Vec::from_iter(record.forwarded_headers.into_iter().flatten());
-        let keys = Vec::from_iter(forwarded.iter().map(|header| header.key.to_string_lossy()));
-        let forwarded =
-            forwarded.iter().zip(&keys).map(|(header, key)| Header { key, value: header.value.as_deref() });
-        let mut headers =
-            Vec::from_iter(forwarded.chain(record.headers.iter().copied()).filter(|header| !is_old(header)));
-        headers.extend(added.into_iter().flatten());
-        self.producer.send(Record { forwarded_headers: None, ..record.headers(&headers) }).await
+        let headers = replace_headers(&record, parts);
+        self.producer.send(Record { headers: &[], forwarded_headers: Some(&headers), ..record }).await
     }
 }
 
+/// Returns all headers of the record, with those of the serialized parts instead of older ones with their names.
+///
+/// A reader prefers a schema id in a header to one at the start of the bytes. If the input's header stayed on an output that has its id as
+/// a prefix, readers would decode that prefix as data, and get wrong values without an error.
+fn replace_headers(record: &Record<'_>, parts: &[Serialized]) -> Headers {
+    let forwarded = Vec::from_iter(record.forwarded_headers.into_iter().flatten());
+    let keys = Vec::from_iter(forwarded.iter().map(|header| header.key.to_string_lossy()));
+    let forwarded =
+        forwarded.iter().zip(&keys).map(|(header, key)| Header { key, value: header.value.as_deref() });
+    let mut headers = Vec::from_iter(forwarded.chain(record.headers.iter().copied()));
+    headers.retain(|header| parts.iter().all(|part| part.header_name != Some(header.key)));
+    headers.extend(parts.iter().filter_map(Serialized::header));
+    Headers::default().with(&headers)
+}
+
 fn take_buffers() -> [Serialized; 2] {
-    BUFFERS.take().map(|bytes| Serialized { bytes, ..Serialized::default() })
+    BUFFERS.take().map(Serialized::with_buffer)
 }
 
 fn keep_buffers(parts: [Serialized; 2]) {
@@ -207,7 +257,7 @@ struct SerializerError {
 }
 
 async fn serialize<T: ?Sized>(
-    serializer: &impl Serializer<T>,
+    serializer: &(impl Serializer<T> + ?Sized),
     topic: &str,
     part: Part,
     value: &T,

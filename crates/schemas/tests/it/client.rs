@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use milena::consumer::OffsetReset;
 use milena::processor::{Backoff, HandlerError, Order};
-use milena::producer::{Serialized, Serializer};
+use milena::producer::Serializer;
 use milena::{Consumer, GroupConsumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 use milena_schemas::dynamic::JsonEncoder;
@@ -38,7 +38,7 @@ async fn schemas_04_known_schema_needs_no_wait_and_no_request() -> TestResult {
     let readers = [(); 2].map(|()| AvroDeserializer::new(&registry));
     let writer = AvroSerializer::new(&registry, Schema::new(Format::Avro, "\"int\""))?;
     for id in 0..10 {
-        let (record, topic, mut out) = (record(&with_id(id, b"\x06")), id.to_string(), Serialized::default());
+        let (record, topic) = (record(&with_id(id, b"\x06")), id.to_string());
         let _dropped = poll_once(readers[0].value::<i32>(&record));
         let all = tokio::try_join!(
             readers[0].value::<i32>(&record),
@@ -47,9 +47,12 @@ async fn schemas_04_known_schema_needs_no_wait_and_no_request() -> TestResult {
         )?;
         assert_eq!(all, (3, 3, 3));
         assert_eq!(poll_once(readers[1].value::<i32>(&record)), Poll::Ready(Ok(3)));
-        writer.serialize(&topic, Part::Value, &1, &mut Serialized::default()).await?;
-        assert!(poll_once(writer.serialize(&topic, Part::Value, &3, &mut out)).is_ready());
-        assert_eq!(out.bytes, with_id(1, b"\x06"));
+        let write = |value| writer.serialize_record(Record::to(&topic), Part::Value, value);
+        write(&1).await?;
+        assert_eq!(
+            poll_once(write(&3))?.map(|written| written.value),
+            Poll::Ready(Some(with_id(1, b"\x06").into()))
+        );
     }
     assert_eq!(server.requests().len(), 20);
     Ok(())
@@ -197,7 +200,7 @@ async fn schemas_07_schema_with_rules_is_refused() -> TestResult {
     assert_error(AvroDeserializer::new(&registry).value::<i32>(&record(&with_id(1, b"\0"))).await, reason);
     assert_error(JsonEncoder::for_subject(&registry, "s", Version::Latest, None).await, reason);
     let writer = AvroSerializer::new(&registry, Schema::new(Format::Avro, "\"int\""))?;
-    assert_error(writer.serialize("t", Part::Value, &1, &mut Serialized::default()).await, reason);
+    assert_error(writer.serialize_record(Record::to("t"), Part::Value, &1).await, reason);
     Ok(())
 }
 

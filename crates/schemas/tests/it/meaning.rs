@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milena::BoxError;
-use milena::producer::{Serialized, Serializer};
+use milena::producer::Serializer;
+use milena::{BoxError, Record};
 use milena_schemas::dynamic::{JsonDecoder, JsonEncoder};
 use milena_schemas::{AvroDeserializer, AvroSerializer, Format, Part, Schema, SchemaRegistry};
 use serde::de::DeserializeOwned;
@@ -52,9 +52,8 @@ fn serializer(own: &Value, latest: &Value) -> Result<AvroSerializer, BoxError> {
 }
 
 async fn write<T: Serialize + Sync>(serializer: &AvroSerializer, value: &T) -> Result<Vec<u8>, BoxError> {
-    let mut out = Serialized::default();
-    serializer.serialize("t", Part::Value, value, &mut out).await?;
-    Ok(out.bytes[5..].to_vec())
+    let written = serializer.serialize_record(Record::to("t"), Part::Value, value).await?;
+    Ok(written.value.unwrap()[5..].to_vec())
 }
 
 fn read<T: DeserializeOwned>(writer: &Value, data: &[u8]) -> milena_schemas::Result<T> {

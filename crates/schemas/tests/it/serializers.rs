@@ -1,8 +1,8 @@
 //! The serializers with the embedded registry.
 
 use milena::consumer::StartAt;
-use milena::producer::{Serialized, Serializer};
-use milena::record::{Header, Headers};
+use milena::producer::Serializer;
+use milena::record::{Header, Headers, RecordBuf};
 use milena::{BoxError, Consumer, ConsumerRecord, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
 use milena_schemas::server::{ClusterBuilderExt, ClusterExt};
@@ -40,16 +40,18 @@ fn client(cluster: &EmbeddedCluster, settings: &[(&str, &str)]) -> Result<Schema
     Ok(SchemaRegistry::from_settings([&[("schema.registry.url", &*url)], settings].concat())?)
 }
 
-async fn write<T>(
+async fn write<T: Sync>(
     serializer: &impl Serializer<T>,
     topic: &str,
     value: &T,
 ) -> Result<ConsumerRecord, BoxError> {
-    let mut out = Serialized::default();
-    serializer.serialize(topic, Part::Value, value, &mut out).await?;
-    let mut record = record(&out.bytes);
-    record.headers = Headers::default().with(out.header().as_slice());
-    Ok(record)
+    Ok(consumed(serializer.serialize_record(Record::to(topic), Part::Value, value).await?))
+}
+
+fn consumed(written: RecordBuf) -> ConsumerRecord {
+    let mut record = record(&[]);
+    (record.key, record.value, record.headers) = (written.key, written.value, written.headers);
+    record
 }
 
 #[tokio::test]
@@ -121,6 +123,32 @@ async fn schemas_01_producer_sends_keys_and_replaces_old_id_headers() -> TestRes
         );
     }
     assert_eq!(registry.subjects().await?, ["t-key", "t-value"]);
+    Ok(())
+}
+
+/// Tries all pipelines of three steps. Each step replaces the key or the value, puts its id into a prefix or a header, and keeps the rest.
+#[tokio::test]
+async fn schemas_01_each_part_is_read_as_it_was_last_written() -> TestResult {
+    let (cluster, mut steps) = (cluster().await?, Vec::new());
+    for place in ["PrefixSchemaIdSerializer", "HeaderSchemaIdSerializer"] {
+        let registry =
+            client(&cluster, &[("key.schema.id.serializer", place), ("value.schema.id.serializer", place)])?;
+        let serializer = AvroSerializer::new(&registry, avro(""))?;
+        steps.extend([Part::Key, Part::Value].map(|part| (part, serializer.clone())));
+    }
+    let reader = AvroDeserializer::new(&client(&cluster, &[])?);
+    for pipeline in 0..64 {
+        let mut record = consumed(Record::to("t").headers(&[Header::new("own", "1")]).to_owned());
+        let mut expected = [None, None];
+        for count in 1..=3 {
+            let ((part, serializer), order) = (&steps[pipeline >> (2 * count - 2) & 3], Order { count });
+            record = consumed(serializer.serialize_record(Record::from(&record), *part, &order).await?);
+            expected[usize::from(*part == Part::Value)] = Some(order);
+            let read = [reader.key(&record).await.ok(), reader.value(&record).await.ok()];
+            assert_eq!(read, expected, "pipeline {pipeline}");
+            assert!(record.headers.last("own").is_some());
+        }
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, anyhow};
 use milena::ConsumerRecord;
-use milena::producer::{Serialized, Serializer};
+use milena::producer::Serializer;
 use milena::record::{Header, Headers};
 use milena_broker::EmbeddedCluster;
 use milena_interop::Client;
@@ -123,13 +123,11 @@ fn record_of(line: &str) -> Result<ConsumerRecord> {
     Ok(record)
 }
 
-async fn line_of<T>(format: Format, serializer: &impl Serializer<T>, value: &T) -> Result<String> {
-    let mut out = Serialized::default();
-    serializer
-        .serialize(&format!("rust-{format}"), Part::Value, value, &mut out)
-        .await
-        .map_err(|error| anyhow!(error))?;
-    Ok(format!("{format} {} {}\n", hex(&out.header_value.unwrap_or_default()), hex(&out.bytes)))
+async fn line_of<T: Sync>(format: Format, serializer: &impl Serializer<T>, value: &T) -> Result<String> {
+    let topic = format!("rust-{format}");
+    let record = serializer.serialize_record(milena::Record::to(&topic), Part::Value, value).await?;
+    let header = record.headers.last("__value_schema_id").and_then(|header| header.value);
+    Ok(format!("{format} {} {}\n", hex(&header.unwrap_or_default()), hex(&record.value.unwrap_or_default())))
 }
 
 async fn check_round_trip(url: &str, place: &str) -> Result<()> {
