@@ -145,9 +145,13 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
             headers.push(Header { key, value: header.value.as_deref() });
         }
     }
-    // The dead letter of a share group has only the error headers, unless the group copies its records.
-    let has_content = letter.key.is_some() || letter.value.is_some() || !headers.is_empty();
-    ensure!(has_content, "it has no key, no value and no headers of its own");
+    // Without its headers, a record can be undecodable, because its schema id may have been in one.
+    ensure!(
+        error_header(letter, "copy").is_ok_and(|copy| copy == "complete"),
+        "it lacks the header `{ERROR_HEADER_PREFIX}copy=complete` of a processor, so it may not be the whole record. A share group's \
+         dead letter never has the record's own headers. Copy the original instead, with the offset in `{ERROR_HEADER_PREFIX}offset`: \
+         `milena consume {topic} -p {partition} -o OFFSET -c 1 --json --raw | milena produce {topic} --json --raw`"
+    );
     let record = Record { key: letter.key.as_deref(), value: letter.value.as_deref(), ..Record::to(&topic) };
     producer.send(record.partition(partition).headers(&headers)).await?.await?;
     Ok(())

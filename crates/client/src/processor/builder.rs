@@ -135,8 +135,9 @@ impl Processor {
     /// Writes records whose retries are exhausted to this topic. Without a dead-letter topic, such a record ends the run.
     ///
     /// A dead letter has the key, value and headers of its record, a new timestamp, and the headers `__dlq.errors.topic`, `.partition`,
-    /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. While it cannot be written, later records
-    /// with the same key wait. The producer's `max.request.size` does not apply to it, but the topic's `max.message.bytes` does.
+    /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. `.copy` marks it as a whole record for
+    /// `milena replay`. While it cannot be written, later records with the same key wait. The producer's `max.request.size` does not apply
+    /// to it, but the topic's `max.message.bytes` does.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
         self.dead_letters =
             Some(DeadLetterTopic { producer: producer.without_record_size_limit(), name: topic.into() });

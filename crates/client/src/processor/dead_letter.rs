@@ -37,6 +37,8 @@ impl DeadLetterTopic {
             Header::new("__dlq.errors.group", group_id),
             Header::new("__dlq.errors.delivery.count", &attempts),
             Header::new("__dlq.errors.message", &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]),
+            // Tells `milena replay` that this is the whole record. A broker's dead letter lacks the record's headers.
+            Header::new("__dlq.errors.copy", "complete"),
         ];
         // Give the dead letter a new timestamp. With the old one, retention could delete it immediately.
         let copy = Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);

@@ -22,7 +22,8 @@ const SHUTDOWN_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 const OUTAGES_IN_A_ROW: usize = 20;
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
-const ADDED_HEADERS: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.count", "message"];
+const ADDED_HEADERS: [&str; 7] =
+    ["topic", "partition", "offset", "group", "delivery.count", "message", "copy"];
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let letters = dead_letters(history);

@@ -225,7 +225,15 @@ async fn processor_07_dead_letter_has_the_headers_of_kafka() -> TestResult {
     let text = |header: milena::record::RecordHeader| {
         format!("{}={}", header.key, String::from_utf8_lossy(&header.value.unwrap_or_default()))
     };
-    let added = ["topic=t", "partition=0", "offset=0", "group=g", "delivery.count=1", "message=no money"];
+    let added = [
+        "topic=t",
+        "partition=0",
+        "offset=0",
+        "group=g",
+        "delivery.count=1",
+        "message=no money",
+        "copy=complete",
+    ];
     let expected = ["own=1".to_owned()].into_iter().chain(added.map(|added| format!("__dlq.errors.{added}")));
     assert_eq!(letter.headers.iter().map(text).collect::<Vec<_>>(), expected.collect::<Vec<_>>());
     assert_eq!(
