@@ -1,8 +1,10 @@
 //! `milena replay`: sends dead letters back to the partitions that they came from.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, bail, ensure};
+use milena::admin::ConfigResource;
 use milena::consumer::StartAt;
 use milena::properties::ClientKind;
 use milena::record::Header;
@@ -15,8 +17,6 @@ use crate::cluster::Cluster;
 use crate::output::print;
 use crate::settings::Property;
 
-/// The default of offsets.retention.minutes. The command's group never has members, so its offsets expire this long after the last run.
-const OFFSETS_RETENTION: Duration = Duration::from_hours(7 * 24);
 const ERROR_HEADER_PREFIX: &str = "__dlq.errors.";
 /// The default settings of the replaying producer. The original topic has accepted each record once, so the producer accepts whatever fits
 /// into its buffer. The topic's limit applies after compression, so a large record may fit only if it is compressed again.
@@ -69,26 +69,65 @@ impl Replay<'_> {
         let all_at = |place| {
             partitions.iter().map(move |info| (TopicPartition::new(topic.as_str(), info.partition), place))
         };
-        let starts = self.consumer.offsets_for(all_at(StartAt::Beginning)).await?;
+        let mut starts = self.consumer.offsets_for(all_at(StartAt::Beginning)).await?;
         // A record that fails again returns to this topic. With fixed ends, it cannot circle forever.
         let ends = self.consumer.offsets_for(all_at(StartAt::End)).await?;
         let committed = self.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
-        let expired_before = SystemTime::UNIX_EPOCH.elapsed()?.saturating_sub(OFFSETS_RETENTION);
-        let recent = StartAt::Timestamp(expired_before.as_millis().try_into()?);
-        for (partition, first_recent) in self.consumer.offsets_for(all_at(recent)).await? {
-            let has_old_letters = starts.get(&partition).is_some_and(|start| *start < first_recent);
-            ensure!(
-                !has_old_letters || committed.contains_key(&partition),
-                "{partition} has dead letters that are older than 7 days, and the group {group} has no offset there. Offsets expire after \
-                 that time, so these records may have been replayed already. Choose where to start with `milena groups reset {group} \
-                 --create -t {topic}` and --to-earliest or --to-datetime"
-            );
+        let mut uncommitted = BTreeMap::new();
+        for (partition, start) in &mut starts {
+            if let Some(commit) = committed.get(partition) {
+                *start = commit.offset.max(*start);
+            } else {
+                uncommitted.insert(partition.clone(), *start);
+            }
         }
-        for ((partition, log_start), end) in starts.into_iter().zip(ends.into_values()) {
-            let start = committed.get(&partition).map_or(log_start, |commit| commit.offset.max(log_start));
+        if !uncommitted.is_empty() {
+            self.check_never_replayed(&uncommitted).await?;
+        }
+        // This renews the offsets of all partitions, even if the run stops at the first one. And if the group refuses commits, the command
+        // fails before it has sent anything.
+        self.admin.alter_group_offsets(group, starts.clone()).await?.all()?;
+        for ((partition, start), end) in starts.into_iter().zip(ends.into_values()) {
             self.replay_partition(&partition, start, end).await?;
         }
         Ok(())
+    }
+
+    /// Fails if these partitions, which are given with their log starts, may lack a committed offset only because it has expired.
+    ///
+    /// The group never has members, so its offsets expire offsets.retention.minutes after the last run. A dead letter that is younger than
+    /// that cannot have been replayed, because the commit of that run would still exist. If the setting is unknown, any of them can.
+    async fn check_never_replayed(&self, starts: &BTreeMap<TopicPartition, i64>) -> anyhow::Result<()> {
+        let ReplayArgs { topic, group, .. } = self.args;
+        let (recent, reason) = match self.offsets_retention().await {
+            Ok(retention) => {
+                let expired_before = SystemTime::UNIX_EPOCH.elapsed()?.saturating_sub(retention);
+                let reason = "some are older than offsets.retention.minutes".to_owned();
+                (StartAt::Timestamp(expired_before.as_millis().try_into()?), reason)
+            }
+            Err(error) => (StartAt::End, format!("offsets.retention.minutes cannot be read ({error})")),
+        };
+        let mut old =
+            self.consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), recent))).await?;
+        old.retain(|partition, first_recent| starts.get(partition) < Some(first_recent));
+        // The advice names only these partitions, because a reset of the others would repeat their dead letters.
+        let old = Vec::from_iter(old.keys().map(|partition| partition.partition.to_string())).join(",");
+        ensure!(
+            old.is_empty(),
+            "the dead letters in {topic}:{old} may have been replayed already: the group {group} has no offsets there, and {reason}. \
+             Choose where to start with `milena groups reset {group} --create -t {topic}:{old}` and --to-earliest or --to-datetime"
+        );
+        Ok(())
+    }
+
+    /// Returns the shortest retention of all brokers, because any of them may have been the group's coordinator.
+    async fn offsets_retention(&self) -> anyhow::Result<Duration> {
+        let brokers = self.admin.describe_cluster().await?.brokers;
+        let resources = brokers.iter().map(|broker| ConfigResource::Broker(broker.id));
+        let settings = self.admin.describe_configs(resources).await?.all()?.concat();
+        let entries = settings.into_iter().filter(|entry| entry.name == "offsets.retention.minutes");
+        let minutes = entries.filter_map(|entry| entry.value?.parse::<u32>().ok()).min();
+        Ok(Duration::from_mins(minutes.context("the brokers do not show it")?.into()))
     }
 
     async fn replay_partition(
@@ -97,8 +136,6 @@ impl Replay<'_> {
         mut position: i64,
         end: i64,
     ) -> anyhow::Result<()> {
-        // If the group refuses commits, fail before anything is sent.
-        self.commit(partition, position).await?;
         self.consumer.assign([(partition.clone(), StartAt::Offset(position))])?;
         while position < end {
             let letters = self.consumer.poll().await?.context("the consumer was closed")?;
@@ -116,7 +153,7 @@ impl Replay<'_> {
                 }
                 self.count += 1;
             }
-            self.commit(partition, position).await?;
+            self.admin.alter_group_offsets(&self.args.group, [(partition.clone(), position)]).await?.all()?;
             if let Some(error) = failure {
                 return Err(error.context(format!(
                     "cannot replay the record at offset {position} of {partition} (to skip it, move the group {} with `milena groups reset`)",
@@ -124,11 +161,6 @@ impl Replay<'_> {
                 )));
             }
         }
-        Ok(())
-    }
-
-    async fn commit(&self, partition: &TopicPartition, offset: i64) -> anyhow::Result<()> {
-        self.admin.alter_group_offsets(&self.args.group, [(partition.clone(), offset)]).await?.all()?;
         Ok(())
     }
 }
