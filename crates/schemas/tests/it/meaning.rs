@@ -6,7 +6,7 @@ use milena::producer::Serializer;
 use milena::{BoxError, Record};
 use milena_schemas::dynamic::{JsonDecoder, JsonEncoder};
 use milena_schemas::{AvroDeserializer, AvroSerializer, Format, Part, Schema, SchemaRegistry};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -607,12 +607,40 @@ async fn schemas_09_protobuf_option_packed_decides_the_bytes() -> TestResult {
     assert_round_trips(Format::Protobuf, schema, &[(b"\x0a\x01\x07\x10\x07", r#"{"a":[7],"b":[7]}"#)]).await
 }
 
-#[test]
-fn reader_schema_does_not_convert_between_a_decimal_and_a_string() -> TestResult {
-    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2});
-    let (decimal, string) = (parse(Format::Avro, decimal)?, parse(Format::Avro, json!("string"))?);
-    assert_error(decimal.read_avro::<String>(&[2, 49], Some(&string)), "cannot read");
-    assert_error(string.read_avro::<Vec<u8>>(&[2, 49], Some(&decimal)), "cannot read");
+/// Tries all pairs of types that have the same encoding, with a reader's schema and with a latest version. Java is no reference here,
+/// because it ignores logical types in a resolution. Instead, a conversion is right if both types print the same data alike.
+#[tokio::test]
+async fn schemas_03_no_conversion_changes_what_a_value_means() -> TestResult {
+    let logical = |base, name| json!({"type": base, "logicalType": name});
+    let decimal = |precision, scale| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
+    let texts = [json!("string"), logical("string", "uuid")];
+    let bytes =
+        [json!("bytes"), decimal(8, 0), decimal(8, 2), decimal(9, 2), logical("bytes", "big-decimal")];
+    let ints = [json!("int"), logical("int", "date"), logical("int", "time-millis")];
+    let longs = ["time-micros", "timestamp-millis", "timestamp-micros", "local-timestamp-millis"];
+    let longs = longs.map(|name| logical("long", name));
+    let strings = [&texts[..], &bytes].concat();
+    let numbers = [&ints[..], &longs, &[json!("long")]].concat();
+    let base = |kind: &Value| kind.get("type").unwrap_or(kind).clone();
+    // A plain number or plain bytes claim no meaning.
+    let is_plain = |kind: &Value| kind.is_string() && kind != "string";
+    for (types, data) in [(strings, &b"\0\x06\x021\x02"[..]), (numbers, b"\0\x0e")] {
+        for (from, to) in types.iter().flat_map(|from| types.iter().map(move |to| (from, to))) {
+            let (own, other) = (json!([from, "null"]), json!([to, "null"]));
+            let (writer, reader) = (parse(Format::Avro, &own)?, parse(Format::Avro, &other)?);
+            let is_same = decode(&writer, data).await? == decode(&reader, data).await?;
+            let is_narrowed = base(from) == "long" && base(to) == "int";
+            let expected = (is_same || is_plain(from) || is_plain(to)) && !is_narrowed;
+            let is_read = writer.read_avro::<IgnoredAny>(data, Some(&reader)).is_ok();
+            assert_eq!(is_read, expected, "reading {from} as {to}");
+            let value = match base(from).as_str() {
+                Some("bytes") => json!(data[2..]),
+                _ => read(&own, data)?,
+            };
+            let written = write(&serializer(&own, &other)?, &Some(value)).await;
+            assert_eq!(written.ok().as_deref(), expected.then_some(data), "writing {from} as {to}");
+        }
+    }
     Ok(())
 }
 
