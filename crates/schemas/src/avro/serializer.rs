@@ -159,6 +159,7 @@ impl<'a> ValueWriter<'a> {
             item,
             count: 0,
             keyed_field: 0,
+            is_flattened: false,
         })
     }
 }
@@ -327,8 +328,8 @@ impl<'a> Serializer for ValueWriter<'a> {
         self.in_variant(name, variant)?.begin(Type::Record, variant)
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Members<'a>> {
-        self.begin(Type::Map, "map")
+    fn serialize_map(self, length: Option<usize>) -> Result<Members<'a>> {
+        Ok(Members { is_flattened: length.is_none(), ..self.begin(Type::Map, "map")? })
     }
 
     #[inline]
@@ -363,6 +364,8 @@ pub(super) struct Members<'a> {
     start: usize,
     /// The field that the last key has named, if a map is written as a record.
     keyed_field: usize,
+    /// Serde presents a struct with `flatten` as a map of unknown length, and does not report its skipped fields.
+    is_flattened: bool,
 }
 
 impl Members<'_> {
@@ -391,24 +394,6 @@ impl Members<'_> {
             insert_counts(&[index, self.out.len() - start], start, self.out);
         }
         Ok(())
-    }
-
-    /// Checks a field that `skip_serializing_if` has left out, and that therefore gets its default. Serde does not pass the value on, but it
-    /// is nearly always `None`, empty or zero. Any other default would change it: `None` with the default 10 would be read as `Some(10)`.
-    fn check_skipped(&self, name: &str) -> Result<()> {
-        let Some(index) = Field::position(self.fields, name) else { return Ok(()) };
-        let field = &self.fields[index];
-        let keeps_the_value = match &field.default {
-            None | Some(Value::Null) => true,
-            Some(_) if self.schema.nodes[field.node].type_of() == Type::Union => false,
-            Some(Value::Bool(value)) => !value,
-            Some(Value::Number(number)) => number.as_f64() == Some(0.0),
-            Some(Value::String(text)) => text.is_empty(),
-            Some(Value::Array(items)) => items.is_empty(),
-            Some(Value::Object(entries)) => entries.is_empty(),
-        };
-        let problem = "the schema's default would replace its value: remove its `skip_serializing_if`";
-        if keeps_the_value { Ok(()) } else { Err(Error::invalid_record(problem).in_field(name)) }
     }
 
     fn write_next<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
@@ -447,6 +432,9 @@ impl Members<'_> {
                     continue 'fields;
                 }
             }
+            if self.is_flattened {
+                check_skipped(field)?;
+            }
             Encoder::new(nodes, 0, self.out)
                 .encode_missing(field, self.out)
                 .map_err(|error| error.in_field(&field.name))?;
@@ -454,6 +442,17 @@ impl Members<'_> {
         self.out.drain(self.start..end);
         if used_bytes == end - self.start { Ok(()) } else { Err(too_many_fields()) }
     }
+}
+
+/// Checks a field that `skip_serializing_if` has left out, and that therefore gets its default. Serde does not pass the value on, so any
+/// default but null could change it: with the default 0, `None` would be read as `Some(0)`.
+fn check_skipped(field: &Field) -> Result<()> {
+    if matches!(field.default, None | Some(Value::Null)) {
+        return Ok(());
+    }
+    let problem =
+        "the schema's default could replace its value: write this field, without `skip_serializing_if`";
+    Err(Error::invalid_record(problem).in_field(&field.name))
 }
 
 fn too_many_fields() -> Error {
@@ -485,7 +484,7 @@ macro_rules! write_members {
             }
 
             $(fn skip_field(&mut self, $name: Name) -> Result<()> {
-                self.check_skipped($name)
+                Field::position(self.fields, $name).map_or(Ok(()), |index| check_skipped(&self.fields[index]))
             })?
 
             #[inline]

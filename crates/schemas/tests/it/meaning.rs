@@ -644,22 +644,49 @@ async fn schemas_03_no_conversion_changes_what_a_value_means() -> TestResult {
     Ok(())
 }
 
+/// Lets serde skip each value of a field, with each default, in plain and nullable types, and in a plain and a flattened struct.
 #[tokio::test]
-async fn skipped_none_is_not_replaced_by_another_default() -> TestResult {
+async fn schemas_13_skipped_field_is_never_read_as_another_value() -> TestResult {
     #[derive(Serialize)]
-    struct Order {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        discount: Option<i32>,
+    struct Row {
+        #[serde(skip_serializing_if = "always")]
+        field: Value,
     }
-    for (branches, default) in
-        [(["null", "int"], None), (["int", "null"], Some(0)), (["int", "null"], Some(10))]
-    {
-        let field = json!({"name": "discount", "type": branches, "default": default});
-        let schema = json!({"type": "record", "name": "Order", "fields": [field]});
-        let written = write(&serializer(&schema, &schema)?, &Order { discount: None }).await;
-        match default {
-            None => assert_eq!(written?, [0]),
-            Some(_) => assert_error(written, "remove its `skip_serializing_if`"),
+    #[derive(Serialize)]
+    struct Flattened<'a> {
+        #[serde(flatten)]
+        row: &'a Row,
+    }
+    fn always(_: &Value) -> bool {
+        true
+    }
+    for (kind, values) in [
+        (json!("int"), [json!(10), json!(0)]),
+        (json!("boolean"), [json!(true), json!(false)]),
+        (json!("string"), [json!("a"), json!("")]),
+        (json!({"type": "array", "items": "int"}), [json!([1]), json!([])]),
+        (json!({"type": "map", "values": "int"}), [json!({"a": 1}), json!({})]),
+    ] {
+        let mut fields = vec![(json!(["null", kind]), &Value::Null)];
+        for kind in [json!([kind, "null"]), kind] {
+            fields.extend(values.iter().map(|default| (kind.clone(), default)));
+        }
+        for (kind, default) in fields {
+            let field = json!({"name": "field", "type": kind, "default": default});
+            let schema = json!({"type": "record", "name": "Row", "fields": [field]});
+            let serializer = serializer(&schema, &schema)?;
+            for value in [&Value::Null, &values[0], &values[1]] {
+                let row = &Row { field: value.clone() };
+                for written in [write(&serializer, row).await, write(&serializer, &Flattened { row }).await] {
+                    if written.is_err() && !default.is_null() {
+                        assert_error(written, "`skip_serializing_if`");
+                        continue;
+                    }
+                    // A null only says that the value is absent, as a missing member does in JSON.
+                    let read = &read::<Value>(&schema, &written?)?["field"];
+                    assert!(read == value || read.is_null(), "{value} is read as {read} with {field}");
+                }
+            }
         }
     }
     Ok(())
