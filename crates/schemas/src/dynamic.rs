@@ -4,7 +4,6 @@
 //! names of the schema, with all fields that have no presence, and with 64-bit integers as numbers. A message that is not the first
 //! of its file, or whose JSON also fits another one, has its name in the member `@type`, so that it is written as the same message again.
 
-use milena::ConsumerRecord;
 pub use milena::record::Part;
 use serde::Deserialize;
 
@@ -13,6 +12,7 @@ use crate::error::{Error, Result};
 use crate::parsed::ParsedSchema;
 use crate::registry::SchemaRegistry;
 use crate::schema::{Format, Version};
+use crate::typed::ReadableRecord;
 use crate::wire::{Framed, SchemaId, data_of, in_record};
 
 /// The schema with which a key or a value was read. All fields are `None` for a null.
@@ -58,7 +58,13 @@ impl JsonDecoder {
     /// # Errors
     /// The record cannot be read. Unlike the typed deserializers, this does not wait for a registry that is down: if
     /// [`Error::is_unavailable`], do not skip the record.
-    pub async fn decode(&self, record: &ConsumerRecord, part: Part, out: &mut Vec<u8>) -> Result<SchemaInfo> {
+    pub async fn decode(
+        &self,
+        record: &impl ReadableRecord,
+        part: Part,
+        out: &mut Vec<u8>,
+    ) -> Result<SchemaInfo> {
+        let (original, record) = (record, &*record.to_consumer_record());
         let Some(data) = data_of(record, part) else {
             out.extend(b"null");
             return Ok(SchemaInfo::default());
@@ -100,6 +106,7 @@ impl JsonDecoder {
         };
         result.map_err(|error| {
             out.truncate(start);
+            original.note_unreadable();
             in_record(error, record, part)
         })
     }

@@ -1,10 +1,12 @@
 //! The serializers with the embedded registry.
 
+use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::consumer::StartAt;
 use milena::producer::Serializer;
 use milena::record::{Header, Headers, RecordBuf};
-use milena::{BoxError, Consumer, ConsumerRecord, Producer, Record, TopicPartition};
+use milena::{Admin, BoxError, Consumer, ConsumerRecord, Producer, Record, ShareRecord, TopicPartition};
 use milena_broker::EmbeddedCluster;
+use milena_schemas::dynamic::JsonDecoder;
 use milena_schemas::server::{ClusterBuilderExt, ClusterExt};
 use milena_schemas::{
     AvroDeserializer, AvroSerializer, ErrorKind, Format, JsonDeserializer, JsonSerializer, ParsedSchema,
@@ -260,4 +262,66 @@ async fn imports_of_a_file_are_registered_under_their_names() -> TestResult {
     assert_eq!(Vec::from_iter(schema.references.iter().map(|reference| &*reference.subject)), ["b.proto"]);
     assert_eq!(registry.parse(&schema).await?.references().len(), 2);
     Ok(())
+}
+
+/// Gives sound and damaged data of each format to each way of reading a record, in a program that ignores the errors.
+#[tokio::test]
+async fn share_record_is_redelivered_exactly_if_it_could_not_be_read() -> TestResult {
+    const WAYS: usize = 8;
+    let cluster = cluster().await?;
+    let registry = client(&cluster, &[])?;
+    let (avro_reader, json_reader) = (AvroDeserializer::new(&registry), JsonDeserializer::new(&registry));
+    let protobuf_reader = ProtobufDeserializer::new(&registry, "shop.Outer.Order");
+    let can_read = async |record: &ShareRecord| match record.offset as usize % WAYS {
+        0 => avro_reader.value::<Order>(record).await.is_ok(),
+        1 => avro_reader.key::<Order>(&record).await.is_ok(),
+        2 => json_reader.value::<Order>(record).await.is_ok(),
+        3 => protobuf_reader.value::<Order>(record).await.is_ok(),
+        4 => JsonDecoder::new(&registry).decode(record, Part::Value, &mut Vec::new()).await.is_ok(),
+        5 => record.parse_value(serde_json::from_slice::<Order>).is_ok(),
+        6 => record.value_str().is_ok(),
+        _ => record.key_str().is_ok(),
+    };
+    let mut samples = vec![None, Some(vec![0xff].into()), Some(with_id(99, &[6]).into())];
+    let protobuf =
+        ProtobufSerializer::new(&registry, Schema::new(Format::Protobuf, PROTO), "shop.Outer.Order")?;
+    for sound in [
+        write(&AvroSerializer::new(&registry, avro(""))?, "a", &ORDER).await?,
+        write(&JsonSerializer::new(&registry, Schema::new(Format::Json, "{}"))?, "j", &ORDER).await?,
+        write(&protobuf, "p", &ORDER).await?,
+    ] {
+        samples.extend([sound.value.as_ref().map(|data| data.slice(..data.len() - 1)), sound.value]);
+    }
+    cluster.create_topic("t", 1, 1).await?;
+    let producer = Producer::builder(cluster.bootstrap()).build()?;
+    let records = samples
+        .iter()
+        .flat_map(|data| [Record { key: data.as_deref(), value: data.as_deref(), ..Record::to("t") }; WAYS]);
+    producer.send_all(records).await?.all().await?;
+    let group = ConfigAlteration::new(ConfigResource::Group("g".to_owned()))
+        .set("share.auto.offset.reset", "earliest");
+    Admin::new(cluster.bootstrap())?.incremental_alter_configs([group]).await?.all()?;
+    let mut queue = Consumer::builder(cluster.bootstrap()).share_group("g").build()?;
+    queue.subscribe(["t"])?;
+
+    let (end, mut unreadable, mut redelivered) =
+        (i64::try_from(samples.len() * WAYS)?, Vec::new(), Vec::new());
+    loop {
+        for record in queue.poll().await?.ok_or("closed")? {
+            if record.offset == end {
+                assert_eq!(redelivered, unreadable);
+                return Ok(());
+            } else if record.delivery_count > 1 {
+                redelivered.push(record.offset);
+                continue;
+            } else if !can_read(&record).await {
+                unreadable.push(record.offset);
+            }
+            if record.offset == end - 1 {
+                // The broker delivers the released records before a newer one, which therefore marks the end.
+                queue.commit().await?;
+                producer.send(Record::to("t")).await?.await?;
+            }
+        }
+    }
 }
