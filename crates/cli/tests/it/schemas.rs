@@ -117,21 +117,47 @@ fn all_formats_are_written_read_and_copied() {
         let first = &objects(&records)[0];
         assert_eq!((&first["key"], &first["payload"]["net"]), (&json!("uw"), &json!("uw")));
         assert_eq!((&first["payload_encoding"], &first["payload_schema_id"]), (&json!("json"), &json!(id)));
-        // The copy gets its id as a prefix, so it must lose an id that the original had in a header.
-        let with_old_id = objects(&records).into_iter().map(|mut record| {
-            record["headers"] = json!(["__value_schema_id", "\0\0\0\0\x01"]);
-            record.to_string() + "\n"
-        });
-        registry
-            .run_with(
-                &format!("produce copy{id} --json --subject {file}-value"),
-                with_old_id.collect::<String>(),
-            )
-            .ok();
+        registry.run_with(&format!("produce copy{id} --json --subject {file}-value"), &records).ok();
         if id < 3 {
             assert_eq!(bytes_of(&format!("copy{id}")), bytes_of(file));
         }
         assert_earthquakes(&registry.ok(&format!("consume copy{id} -e")), lines);
+    }
+}
+
+/// Tries all records whose key and value are null, or have their id in a prefix or a header, and copies each part as JSON or as bytes.
+#[test]
+fn schemas_14_copy_keeps_keys_and_values_wherever_their_ids_are() {
+    const ID: &str = "\0\0\0\0\x01";
+    let registry = Registry::start();
+    let forms = |header| {
+        [
+            (Value::Null, vec![], Value::Null),
+            (json!(format!("{ID}\x02")), vec![], json!({"n": 1})),
+            (json!("\x04"), vec![header, ID], json!({"n": 2})),
+        ]
+    };
+    let (mut lines, mut expected) = (Vec::new(), Vec::new());
+    for (key, key_header, key_json) in forms("__key_schema_id") {
+        for (value, value_header, value_json) in forms("__value_schema_id") {
+            let headers = [&key_header[..], &value_header].concat();
+            lines.push(json!({"key": key, "payload": value, "headers": headers}).to_string());
+            expected.push(json!([key_json, value_json]));
+        }
+    }
+    registry.ok("schemas register order order.avsc");
+    registry.run_with("produce t --json --raw -p 0", lines.join("\n")).ok();
+    for (topic, reading, writing) in [
+        ("both", "--json", "--key-subject order --value-subject order"),
+        ("key", "--json --raw=value", "--key-subject order --raw=value"),
+        ("value", "--json --raw=key", "--raw=key --value-subject order"),
+        ("neither", "--json --raw", "--raw"),
+    ] {
+        let records = registry.ok(&format!("consume t -e {reading}"));
+        registry.run_with(&format!("produce {topic} --json {writing}"), records).ok();
+        let copies = objects(&registry.ok(&format!("consume {topic} -e --json")));
+        let copies = Vec::from_iter(copies.iter().map(|copy| json!([copy["key"], copy["payload"]])));
+        assert_eq!(copies, expected, "{topic}");
     }
 }
 
