@@ -35,12 +35,11 @@ pub fn subject_of(certificate: &[u8]) -> Result<String, SecurityError> {
 fn format_attribute(attribute: &NameAttribute<'_>) -> String {
     // An identifier with padding prints like the real one, so the bytes must be compared.
     let oid = attribute.oid;
-    let (Some((_, keyword)), Some(text)) =
-        (KEYWORDS.iter().find(|(known, _)| known.parse() == Ok(oid)), attribute.text())
-    else {
+    let keyword = KEYWORDS.iter().find(|(known, _)| known.parse() == Ok(oid)).map(|(_, keyword)| *keyword);
+    let (Some(keyword), Some(text)) = (keyword, attribute.text()) else {
         let value = attribute.value.to_der().unwrap_or_default();
         let digits: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
-        return format!("{oid}=#{digits}");
+        return format!("{}=#{digits}", keyword.unwrap_or(&oid.to_string()));
     };
     // Java escapes more than RFC 2253 requires: each `#` and `=`, and all spaces at both ends.
     let inner = text.len() - text.trim_start_matches(' ').len()..text.trim_end_matches(' ').len();
@@ -241,10 +240,10 @@ mod tests {
 
     #[test]
     fn security_41_type_of_an_ascii_string_does_not_change_the_principal() {
-        use der::Tag::{Ia5String, PrintableString, TeletexString, Utf8String};
+        use der::Tag::{GeneralString, Ia5String, PrintableString, TeletexString, Utf8String};
         let oid = KEYWORDS[0].0.parse().unwrap();
         for byte in 0..0x80 {
-            let names = [Utf8String, PrintableString, Ia5String, TeletexString].map(|tag| {
+            let names = [Utf8String, PrintableString, Ia5String, TeletexString, GeneralString].map(|tag| {
                 format_attribute(&NameAttribute { oid, value: der::AnyRef::new(tag, &[byte]).unwrap() })
             });
             assert!(names.iter().all(|name| *name == names[0] && name.starts_with("CN=")), "{names:?}");

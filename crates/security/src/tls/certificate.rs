@@ -192,7 +192,9 @@ impl<'a> NameAttribute<'a> {
         let is_valid = match self.value.tag() {
             Tag::Utf8String => true,
             // Java does not enforce the alphabets of these types, and an ACL for `CN=svc_a` must apply whichever of them the CA has chosen.
-            Tag::PrintableString | Tag::Ia5String | Tag::TeletexString => self.value.value().is_ascii(),
+            Tag::PrintableString | Tag::Ia5String | Tag::TeletexString | Tag::GeneralString => {
+                self.value.value().is_ascii()
+            }
             _ => false,
         };
         str::from_utf8(self.value.value()).ok().filter(|_| is_valid)
