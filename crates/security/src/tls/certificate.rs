@@ -12,10 +12,11 @@ use rustls::pki_types::UnixTime;
 use x509_parser::asn1_rs::{self, Any, FromDer, Oid};
 use x509_parser::certificate::{TbsCertificate, X509CertificateParser};
 use x509_parser::error::X509Error;
-use x509_parser::extensions::{BasicConstraints, GeneralName, KeyUsage, SubjectAlternativeName};
+use x509_parser::extensions::{BasicConstraints, GeneralName, KeyUsage, NSCertType, SubjectAlternativeName};
 use x509_parser::nom::Parser;
 use x509_parser::oid_registry::{
-    OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_KEY_USAGE, OID_X509_EXT_SUBJECT_ALT_NAME,
+    OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_CERT_TYPE, OID_X509_EXT_KEY_USAGE,
+    OID_X509_EXT_SUBJECT_ALT_NAME,
 };
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
@@ -120,16 +121,22 @@ impl<'a> CertificateFields<'a> {
 
     /// Whether it has no keyUsage, or one with digitalSignature.
     pub(super) fn can_sign_handshakes(&self) -> bool {
-        self.allows_usage(KeyUsage::digital_signature)
+        self.allows_usage(&OID_X509_EXT_KEY_USAGE, KeyUsage::digital_signature)
     }
 
     /// Whether it has `CA:TRUE`, and no keyUsage or one with keyCertSign.
     pub(super) fn can_sign_certificates(&self) -> bool {
-        self.is_ca() == Some(true) && self.allows_usage(KeyUsage::key_cert_sign)
+        self.is_ca() == Some(true) && self.allows_usage(&OID_X509_EXT_KEY_USAGE, KeyUsage::key_cert_sign)
     }
 
-    fn allows_usage(&self, has_bit: fn(&KeyUsage) -> bool) -> bool {
-        match self.extension(&OID_X509_EXT_KEY_USAGE) {
+    /// Whether it has no nsCertType, which is the predecessor of extendedKeyUsage, or one with this role.
+    pub(super) fn has_type_for(&self, role: PeerRole) -> bool {
+        let has_bit = if role == PeerRole::Server { NSCertType::ssl_server } else { NSCertType::ssl_client };
+        self.allows_usage(&OID_X509_EXT_CERT_TYPE, has_bit)
+    }
+
+    fn allows_usage<T: FromDer<'a, X509Error>>(&self, oid: &Oid<'_>, has_bit: fn(&T) -> bool) -> bool {
+        match self.extension(oid) {
             Ok(Some(usage)) => has_bit(&usage),
             Ok(None) => true,
             Err(_) => false,

@@ -89,6 +89,9 @@ impl TrustStore {
                 "its keyUsage lacks digitalSignature: use a certificate that was issued for TLS",
             ));
         }
+        if !fields.has_type_for(role) {
+            return Err(refusal("its nsCertType does not allow this use: issue it again without nsCertType"));
+        }
         Ok(())
     }
 
