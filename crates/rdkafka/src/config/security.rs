@@ -125,28 +125,30 @@ fn read_pem(path: &Path) -> io::Result<String> {
     if !path.is_dir() {
         return fs::read_to_string(path);
     }
-    // Skip what cannot be read, because certificate folders can contain subfolders and broken links.
-    let texts = fs::read_dir(path)?
-        .flatten()
-        .filter(|file| is_hashed_name(&file.file_name().to_string_lossy()))
-        .flat_map(|file| fs::read_to_string(file.path()));
-    Ok(texts.collect::<Vec<_>>().join("\n"))
+    // OpenSSL reads `5ed36f99.0`, `5ed36f99.1` and so on, until a file is missing or a link is broken. It trusts no other file of a folder.
+    let mut texts = Vec::new();
+    for file in fs::read_dir(path)?.flatten() {
+        if let Some(hash) = hash_of_first_file(&file.file_name().to_string_lossy()) {
+            let read = |number| fs::read_to_string(path.join(format!("{hash:08x}.{number}"))).ok();
+            texts.extend((0..u32::MAX).map_while(read));
+        }
+    }
+    Ok(texts.join("\n"))
 }
 
-/// Whether `openssl rehash` has made this name, such as `5ed36f99.0`. OpenSSL trusts no other file of a folder.
-fn is_hashed_name(name: &str) -> bool {
-    name.split_once('.').is_some_and(|(hash, number)| {
-        hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() && number.parse::<u32>().is_ok()
-    })
+/// Returns the hash in a name such as `5ed36f99.0`, which `openssl rehash` gives to the first certificate with a subject.
+fn hash_of_first_file(name: &str) -> Option<u32> {
+    u32::from_str_radix(name.strip_suffix(".0").filter(|hash| hash.len() == 8)?, 16).ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::is_hashed_name;
+    use super::hash_of_first_file;
 
     #[test]
     fn only_hashed_files_of_a_ca_folder_are_trusted() {
-        let names = ["5ed36f99.0", "5ed36f99.12", "5ed36f99.r0", "5ed36f99.0.old", "ca.pem.disabled", "ca.0"];
-        assert_eq!(names.map(is_hashed_name), [true, true, false, false, false, false]);
+        assert_eq!(hash_of_first_file("5ed36f99.0"), Some(0x5ed3_6f99));
+        let others = ["5ed36f99.10", "5ed36f99.r0", "5ed36f99.0.old", "ca.pem.disabled", "ca.0"];
+        assert_eq!(others.map(hash_of_first_file), [None; 5]);
     }
 }
