@@ -127,6 +127,14 @@ pub(super) const STEPS: &[Step] = &[
         ]),
     },
     Step {
+        name: "certificates",
+        description: "Java or OpenSSL judge 3,000 new chains, subjects and CA folders each as Milena does, except for the listed differences.",
+        preparation: "cargo build -p milena-interop --example certificate_probe; python3 -m venv target/qualify/python; \
+            target/qualify/python/bin/pip install --quiet -r interop/chains/requirements.txt",
+        command: "target/qualify/python/bin/python interop/chains/compare.py $PART --seed $SEED",
+        parts: Parts::Searches(&["chains", "subjects", "folders"]),
+    },
+    Step {
         name: "hard-worlds",
         description: "On a real Kafka with bad links and faults, our clients do no worse than Java's and librdkafka.",
         preparation: BUILD_INTEROP,
