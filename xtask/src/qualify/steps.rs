@@ -117,7 +117,7 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "schemas",
         description: "The serializers and the registry agree with the libraries for Java and Python on 10,000 new cases each.",
-        preparation: BUILD_COMMAND,
+        preparation: "cargo build --release -p milena-cli; cargo build -p milena-interop --example schema_probe",
         command: "interop/schema-registry/$PART --seed $SEED",
         parts: Parts::Searches(&[
             "compare.py avro",
