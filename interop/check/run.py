@@ -101,6 +101,7 @@ COLLECTION = [
     faulty("no-retries", "outage"),
     faulty("exceeds-poll-interval", "reference"),
     faulty("commits-after-transaction", "crash-after-transaction", EXACTLY_ONCE),
+    faulty("aborts-without-rewind", "refused-writes", EXACTLY_ONCE),
     faulty("acks-1", "unreplicated-leader-dies"),
     faulty("commits-before-producing", "crash-after-commit"),
     faulty("commits-without-flush", "crash-after-commit"),

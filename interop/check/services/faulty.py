@@ -7,6 +7,7 @@ import threading
 import time
 import uuid
 
+from confluent_kafka import KafkaException
 from shop import Writer, batches, commit, copy_with_retries, crash, database, main, order, polls, serve, stopping, subscribe, transform
 
 
@@ -144,6 +145,21 @@ def hangs_in_librdkafka():
         writer.copy(batch)
         writer.producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30)
         writer.producer.commit_transaction(30)
+
+
+def aborts_without_rewind():
+    consumer, writer = subscribe(), Writer({"transactional.id": "billing"})
+    writer.producer.init_transactions()
+    for batch in batches(consumer):
+        writer.producer.begin_transaction()
+        try:
+            writer.copy(batch)
+            writer.producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30)
+            writer.producer.commit_transaction(30)
+        except KafkaException as error:
+            if not error.args[0].txn_requires_abort():
+                raise
+            writer.producer.abort_transaction(30)
 
 
 def acks_1():

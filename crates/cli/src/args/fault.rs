@@ -85,7 +85,7 @@ impl Fault {
             }
             Self::RefusedWrites => (
                 "refused-writes",
-                "for up to 32 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry",
+                "for up to 32 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry; before that, a transactional program has to abort once",
             ),
             Self::SessionExpires => (
                 "session-expires",

@@ -188,10 +188,18 @@ impl Run<'_> {
     async fn refuse_writes(&self) -> anyhow::Result<bool> {
         let mut is_played = false;
         let topics = self.output_topics();
+        if self.plan.profile.usage.has_transactions {
+            // A lasting refusal makes most programs exit sooner or later, and the restart rewinds their input. Only if a single transaction
+            // fails does a program show whether it rewinds by itself, or whether its next transaction commits past the aborted records.
+            let action = InterceptAction::error(ErrorCode::TRANSACTION_ABORTABLE);
+            is_played = self.hold(Intercept::on(ApiKey::Produce).times(1), action).await?.is_some();
+            self.release_burst(BURST_SHARE);
+            sleep(self.plan.request_timeout).await;
+        }
         let rounds = topics.len() + usize::from(self.tail_lines() > 0);
         for (round, topic) in topics.iter().copied().cycle().take(rounds).enumerate() {
             if is_played {
-                // The program may have stopped at the previous topic. First it gets the chance to commit what it has not written.
+                // The program may have stopped at the previous refusal. First it gets the chance to commit what it has not written.
                 self.wait_for_commit(self.plan.profile.commit_interval * 2).await;
                 self.supervisor.begin_downtime("the program gets SIGTERM");
                 self.supervisor.stop(StopSignal::Terminate).await?;

@@ -298,6 +298,9 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
         (_, Some(Fault::SessionExpires | Fault::Cluster(Scenario::Rebalance))) if is_loss => {
             "The program probably commits or drops unfinished work when its partitions are revoked. In the revocation callback, commit only the work that is finished."
         }
+        (_, Some(Fault::RefusedWrites | Fault::Cluster(_))) if is_loss && run.usage.has_transactions => {
+            "The program probably goes on reading after it has aborted a transaction. Seek back to the committed offsets, or exit."
+        }
         (Source::Topic(..), Some(Fault::RefusedWrites | Fault::Cluster(_))) if is_loss => {
             "The program probably goes on after a failed write. Check the result of each write, and retry or exit before its input is committed."
         }
