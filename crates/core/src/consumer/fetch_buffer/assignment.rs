@@ -57,12 +57,12 @@ impl FetchBuffer {
     /// Stops delivering records of the topics for which `is_subscribed` is false. Does nothing if a newer subscription was already applied,
     /// because the driver may still be applying the previous one while the application changes it.
     ///
-    /// Returns true if a topic was resubscribed before its partitions were revoked. Those partitions stay hidden until they are assigned
-    /// again.
+    /// Returns true if a topic was resubscribed before its partitions were removed. Those partitions stay hidden until they are assigned
+    /// again. It must not matter whether their revocation has begun, because the driver can begin it between any two calls of the application.
     pub(in crate::consumer) fn select(&self, version: u64, is_subscribed: impl Fn(&str) -> bool) -> bool {
         let mut has_returned = false;
         // The filter may be the application's code, so it runs without the lock.
-        for partition in self.partitions_with(|buffered| buffered.ownership != Ownership::Revoked) {
+        for partition in self.partitions_with(|_| true) {
             let is_subscribed = is_subscribed(&partition.topic);
             self.with(|state| {
                 if version < state.subscription_version {

@@ -374,3 +374,17 @@ fn rdkafka_17_shared_reader_yields_to_a_full_queue_until_it_waits() {
     }
     assert_eq!(buffer.status(&partition(0)).unread_offsets, 13, "the queue keeps its records");
 }
+
+#[test]
+fn consumer_02_returning_topic_is_noticed_whenever_its_revocation_begins() {
+    for revoked_before_version in 1..=3 {
+        let (buffer, _) = buffer();
+        let has_returned = [(1, false), (2, true)].map(|(version, is_subscribed)| {
+            if version == revoked_before_version {
+                buffer.revoke(&[0, 1].map(partition).into());
+            }
+            buffer.select(version, |_| is_subscribed)
+        });
+        assert_eq!(has_returned, [false, true], "{revoked_before_version}");
+    }
+}
