@@ -144,7 +144,7 @@ struct Details {
     is_fatal: bool,
     is_abortable: bool,
     /// See [`Error::of_producer`].
-    outage: Option<Unavailable>,
+    mark: Option<&'static (dyn StdError + Send + Sync)>,
     maybe_written: bool,
     /// The text of the error, and its source.
     cause: Arc<dyn StdError + Send + Sync>,
@@ -228,7 +228,7 @@ impl Error {
             is_retriable: false,
             is_fatal: false,
             is_abortable: false,
-            outage: None,
+            mark: None,
             maybe_written: false,
             cause: cause.into(),
             advice: None,
@@ -360,16 +360,21 @@ impl Error {
     }
 
     /// Marks an error of a producer as [`Unavailable`] if any other record for that topic would have failed too. A processor then waits for
-    /// the cluster or its operator, instead of turning all of its input into dead letters.
+    /// the cluster or its operator, instead of turning all of its input into dead letters. If no wait can help, because the producer is
+    /// closed or has had a fatal error, the mark is [`ProducerEnded`].
     pub fn of_producer(self) -> Self {
+        if self.is_fatal() || self.kind() == ErrorKind::Closed {
+            return self.edit(|details| details.mark = Some(&ProducerEnded));
+        }
         let is_outage = match self.kind() {
             ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull | ErrorKind::WouldBlock => {
                 true
             }
             ErrorKind::UnknownTopic | ErrorKind::NotAuthorized | ErrorKind::NotAuthenticated => true,
+            ErrorKind::Unsupported => true,
             ErrorKind::Refused if self.is_retriable() => true,
             // A broker blames a record only with these codes. Without a code, the producer itself has refused the record.
-            ErrorKind::Refused if !self.is_fatal() => !matches!(
+            ErrorKind::Refused => !matches!(
                 self.code(),
                 None | Some(
                     ErrorCode::INVALID_RECORD
@@ -380,7 +385,7 @@ impl Error {
             ),
             _ => false,
         };
-        self.edit(|details| details.outage = is_outage.then_some(Unavailable))
+        self.edit(|details| details.mark = is_outage.then_some(&Unavailable))
     }
 
     /// Changes this error, but not its clones.
@@ -428,8 +433,8 @@ impl fmt::Debug for Error {
 impl StdError for Error {
     /// Returns the source of the error, without the errors that are already in its text.
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        match &self.0.outage {
-            Some(outage) => Some(outage),
+        match self.0.mark {
+            Some(mark) => Some(mark),
             None => self.0.cause.source(),
         }
     }
@@ -448,3 +453,9 @@ impl Unavailable {
         std::iter::successors(Some(error), |&error| error.source()).any(<dyn StdError>::is::<Self>)
     }
 }
+
+/// Like [`Unavailable`], but for a producer that will never send a record again. It is not part of the API.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the producer can no longer be used")]
+pub struct ProducerEnded;

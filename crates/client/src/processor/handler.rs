@@ -8,6 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
+use milena_core::error::ProducerEnded;
+
 use crate::consumer::records::ConsumerRecord;
 use crate::dependency::{Unavailable, write_with_sources};
 use crate::error::{BoxError, Error, ErrorKind};
@@ -16,7 +18,8 @@ use crate::error::{BoxError, Error, ErrorKind};
 ///
 /// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). The error of a
 /// [`dependency`](crate::dependency()) or of a schema registry that is down does not use up an attempt, even if you call it permanent. Nor
-/// does an [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent.
+/// does an [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent. The error of a producer that is
+/// closed, or that has had a [fatal](Error::is_fatal) error, ends the run, because every other record would fail too.
 ///
 /// ```
 /// use milena::ConsumerRecord;
@@ -39,6 +42,7 @@ enum FailureOrigin {
     Unknown,
     Record,
     Dependency,
+    EndedProducer,
 }
 
 impl HandlerError {
@@ -56,10 +60,22 @@ impl HandlerError {
         Self::new(cause.into(), FailureOrigin::Dependency)
     }
 
-    fn new(cause: BoxError, origin: FailureOrigin) -> Self {
-        let is_down =
-            Unavailable::is_cause_of(&*cause) || (origin == FailureOrigin::Unknown && is_kafka_down(&*cause));
-        Self { origin: if is_down { FailureOrigin::Dependency } else { origin }, cause }
+    /// What the sources of the error prove overrides what the handler has `claimed`.
+    fn new(cause: BoxError, claimed: FailureOrigin) -> Self {
+        let origin = if with_sources(&*cause).any(<dyn StdError>::is::<ProducerEnded>) {
+            FailureOrigin::EndedProducer
+        } else if Unavailable::is_cause_of(&*cause)
+            || (claimed == FailureOrigin::Unknown && is_kafka_down(&*cause))
+        {
+            FailureOrigin::Dependency
+        } else {
+            claimed
+        };
+        Self { cause, origin }
+    }
+
+    pub(super) fn is_of_ended_producer(&self) -> bool {
+        self.origin == FailureOrigin::EndedProducer
     }
 
     /// Whether a dependency has failed, and not the record.
@@ -79,13 +95,17 @@ impl HandlerError {
     }
 }
 
+fn with_sources<'a>(
+    error: &'a (dyn StdError + 'static),
+) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
+}
+
 /// Whether the error, or one of its sources, comes from a client that has given up waiting for the brokers.
 fn is_kafka_down(error: &(dyn StdError + 'static)) -> bool {
-    std::iter::successors(Some(error), |&error| error.source())
-        .filter_map(<dyn StdError>::downcast_ref::<Error>)
-        .any(|error| {
-            matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull)
-        })
+    with_sources(error).filter_map(<dyn StdError>::downcast_ref::<Error>).any(|error| {
+        matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull)
+    })
 }
 
 impl<E: Into<BoxError>> From<E> for HandlerError {

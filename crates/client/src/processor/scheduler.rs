@@ -436,13 +436,14 @@ impl Scheduler {
         let Some(job) = work.window.get_mut(id.place) else { return };
         job.failures = job.failures.saturating_add(1);
         let (offset, attempts) = (job.record.offset, job.failures);
-        if let Some(pause) =
-            self.rules.retry.pause_after(attempts, &mut self.rng).filter(|_| !error.is_permanent())
-        {
+        let can_retry = !error.is_permanent() && !error.is_of_ended_producer();
+        if let Some(pause) = self.rules.retry.pause_after(attempts, &mut self.rng).filter(|_| can_retry) {
             tracing::info!(%partition, offset, attempts, %error, "a handler failed: retrying in {pause:?}");
             return self.delay(id, TaskKind::Handler(CallKind::AfterFailure), now + pause);
         }
         let reason = match &self.rules.dead_letter_topic {
+            // If the dead letters have a producer of their own, the whole input would otherwise end up in their topic.
+            _ if error.is_of_ended_producer() => "all other records would fail too",
             None => "the processor has no dead-letter topic",
             // A pattern can match the dead-letter topic. The record would then circle forever.
             Some(topic) if *topic == partition.topic => "it is already in the dead-letter topic",

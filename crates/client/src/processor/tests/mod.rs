@@ -431,6 +431,7 @@ fn processor_13_outage_of_the_producer_is_recognised_within_any_error() {
         (ErrorCode::NOT_ENOUGH_REPLICAS, true),
         (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, true),
         (ErrorCode::TOPIC_AUTHORIZATION_FAILED, true),
+        (ErrorCode::UNSUPPORTED_COMPRESSION_TYPE, true),
         (ErrorCode::MESSAGE_TOO_LARGE, false),
         (ErrorCode::INVALID_RECORD, false),
         (ErrorCode::CORRUPT_MESSAGE, false),
@@ -438,6 +439,25 @@ fn processor_13_outage_of_the_producer_is_recognised_within_any_error() {
         let cause = ProduceError::Refused { topic: "output".into(), partition: 0, code, message: None };
         let error = HandlerError::from(Wrapper(Error::of_delivery(&cause, false)));
         assert_eq!(error.is_unavailable(), expected, "{code}");
+    }
+}
+
+/// Tries each error code as a fatal one, and each way in which a handler can return it.
+#[test]
+fn processor_13_ended_producer_ends_the_run_without_a_dead_letter() {
+    use milena_core::producer::ProduceError;
+
+    use crate::ErrorCode;
+
+    let fatal =
+        (-1..150).map(|code| ProduceError::Fatal { code: Some(ErrorCode(code)), cause: "fatal".into() });
+    for cause in fatal.chain([ProduceError::Closed, ProduceError::DriverLost]) {
+        for wrap in [HandlerError::retriable, HandlerError::permanent] {
+            let mut play = Play::new(with_dead_letters(), "aa");
+            play.complete(0, TaskOutcome::Handled(Err(wrap(Error::of_delivery(&cause, false)))));
+            assert_eq!((play.running(), play.complete_commit(Ok(()))), (vec![], None), "{cause}");
+            assert!(play.error().to_string().contains("all other records would fail too"), "{cause}");
+        }
     }
 }
 
