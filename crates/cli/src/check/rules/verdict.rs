@@ -258,7 +258,12 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
 
     let (verdict, fact) = match run.before_restart {
         _ if run.ending == Ending::Livelock => {
-            judgement.advice.push("If a batch takes longer than max.poll.interval.ms, the group removes the member and refuses its commit. Poll fewer records at a time, or raise that limit.".to_owned());
+            let advice = if run.keeps_exiting {
+                "The program probably exits at the same record after each restart. Its output may show why."
+            } else {
+                "If a batch takes longer than max.poll.interval.ms, the group removes the member and refuses its commit. Poll fewer records at a time, or raise that limit."
+            };
+            judgement.advice.push(advice.to_owned());
             (Failed, "The program is in a livelock: it reads the same records again and again, and its commits do not advance.".to_owned())
         }
         None if run.last.is_fetched => return,
