@@ -36,6 +36,7 @@ FEED = ["--feed", "orders=orders.jsonl"]
 RESET = [*FEED, "--reset", "rm -f shop.db shop.db-journal"]
 OBSERVE = [*RESET, "--observe", 'sqlite3 shop.db "select * from result"']
 DRIVE = ["--drive", f"{sys.executable} {HERE}/services/post_orders.py"]
+PRELOAD = [*FEED, "--preload", "customers=customers.txt"]
 EXACTLY_ONCE = [*FEED, "--exactly-once"]
 
 
@@ -74,7 +75,8 @@ COLLECTION = [
     sound("adds-time-and-id"),
     sound("announces-customers"),
     sound("splits-words"),
-    sound("joins-customers", [*FEED, "--preload", "customers=customers.txt"]),
+    sound("joins-customers", PRELOAD),
+    sound("waits-when-queue-is-full"),
     sound("writes-avro", [*FEED, "--schema-registry"]),
     sound("deduplicates", RESET),
     sound("exits-after-refused-commit"),
@@ -98,6 +100,8 @@ COLLECTION = [
     faulty("responds-after-flush-timeout", "crash-before-write", DRIVE),
     faulty("skips-after-retries", "refused-writes"),
     faulty("ignores-delivery-errors", "refused-writes"),
+    faulty("checks-only-the-last-write", "refused-writes"),
+    faulty("commits-queue-at-revocation", "rebalance", OBSERVE),
     faulty("no-retries", "outage"),
     faulty("exceeds-poll-interval", "reference"),
     faulty("commits-after-transaction", "crash-after-transaction", EXACTLY_ONCE),
@@ -110,6 +114,9 @@ COLLECTION = [
     faulty("counts-in-memory", "crash-after-commit"),
     faulty("adds-up-redeliveries", "crash-before-commit", OBSERVE),
     faulty("marks-before-sending", "crash-before-write", RESET),
+    faulty("marks-before-inserting", "crash-after-fetch", OBSERVE),
+    faulty("drops-when-queue-is-full", "stalled-writes"),
+    faulty("loads-until-empty-poll", "stalled-reads", PRELOAD),
     faulty("new-group-at-each-start", "crash-after-fetch"),
     faulty("hangs-after-a-timeout", "outage"),
 ]

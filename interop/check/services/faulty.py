@@ -8,7 +8,8 @@ import time
 import uuid
 
 from confluent_kafka import KafkaException
-from shop import Writer, batches, commit, copy_with_retries, crash, database, main, order, polls, serve, stopping, subscribe, transform
+from shop import Writer, batches, commit, copy_with_retries, copy_with_small_queue, crash, database, join_customers
+from shop import main, order, polls, serve, stopping, subscribe, transform
 
 
 def commits_before_database():
@@ -109,6 +110,36 @@ def ignores_delivery_errors(settings=None):
         writer.copy(batch)
         writer.producer.flush()
         commit(consumer)
+
+
+def checks_only_the_last_write():
+    consumer, producer, errors = subscribe(), Writer({"enable.idempotence": False}).producer, []
+    for batch in batches(consumer):
+        for record in batch:
+            producer.produce("invoices", record.value(), record.key(), on_delivery=lambda error, _: errors.append(error))
+        producer.flush()
+        if errors[-1]:
+            crash("a write failed")
+        commit(consumer)
+
+
+def commits_queue_at_revocation():
+    """Commits each order after its work. But at a revocation, it forgets the orders that are still waiting, and commits its position."""
+    waiting, db = collections.deque(), database("result (id primary key, amount)")
+
+    def revoke(consumer, _):
+        if waiting:
+            waiting.clear()
+            commit(consumer)
+
+    consumer = subscribe(on_revoke=revoke)
+    while not stopping.is_set():
+        waiting.extend(record for record in consumer.consume(100, 0 if waiting else 0.02) if not record.error())
+        if waiting:
+            time.sleep(0.003)
+            with db:
+                db.execute("replace into result values (:id, :amount)", order(waiting[0]))
+            consumer.commit(waiting.popleft())
 
 
 def no_retries():
@@ -237,6 +268,28 @@ def marks_before_sending():
         writer.copy(new)
         writer.flush()
         commit(consumer)
+
+
+def marks_before_inserting():
+    """Its table of handled orders has a transaction of its own. No Kafka request lies between the two."""
+    consumer, db = subscribe(), database("handled (id primary key)", "result (id, amount)")
+    for batch in batches(consumer):
+        for record in batch:
+            time.sleep(0.001)
+            with db:
+                is_new = db.execute("insert or ignore into handled values (:id)", order(record)).rowcount
+            time.sleep(0.001)
+            with db:
+                db.execute("insert into result select :id, :amount where :is_new", {**order(record), "is_new": is_new})
+        commit(consumer)
+
+
+def drops_when_queue_is_full():
+    copy_with_small_queue(drops_when_full=True)
+
+
+def loads_until_empty_poll():
+    join_customers(timeout=10)
 
 
 def new_group_at_each_start():

@@ -1,5 +1,6 @@
 """What the services of the collection share. An order is JSON with an id, a customer, an amount and some words."""
 
+import collections
 import json
 import os
 import signal
@@ -8,7 +9,7 @@ import sys
 import threading
 import time
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 BOOTSTRAP = {"bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "localhost:9092")}
 SETTINGS = {**BOOTSTRAP, "socket.timeout.ms": 5000}
@@ -105,6 +106,46 @@ def copy_with_retries(backoffs):
         while not is_written(batch) and (pause := next(pauses, None)):
             time.sleep(pause)
         commit(consumer)
+
+
+def copy_with_small_queue(drops_when_full):
+    """Writes without waiting, and commits only up to the oldest record that is still in the producer's queue of 500."""
+    consumer = subscribe({"enable.auto.commit": True, "enable.auto.offset.store": False, "auto.commit.interval.ms": 500})
+    producer, uncommitted = Writer({"queue.buffering.max.messages": 500, "linger.ms": 1}).producer, collections.deque()
+
+    def send(record, done):
+        while True:
+            try:
+                return producer.produce("invoices", record.value(), record.key(), on_delivery=lambda error, _: crash(error) if error else done.set())
+            except BufferError:
+                if drops_when_full:
+                    return done.set()
+                producer.poll(0.1)
+
+    for batch in polls(consumer):
+        for record in batch:
+            uncommitted.append((record, done := threading.Event()))
+            send(record, done)
+        producer.poll(0.05)
+        while uncommitted and uncommitted[0][1].is_set():
+            try:
+                consumer.store_offsets(uncommitted.popleft()[0])
+            except KafkaException as error:
+                print("the partition was revoked:", error, flush=True)
+
+
+def join_customers(timeout):
+    """Reads the table of customers at each start, up to its end or until a poll with this timeout in seconds is empty."""
+    table, regions, finished = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}), {}, set()
+    table.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in range(3)])
+    while len(finished) < 3 and (record := table.poll(timeout)) is not None:
+        if not record.error():
+            customer, region = record.value().decode().split()
+            regions[customer] = region
+        elif record.error().code() == KafkaError._PARTITION_EOF:
+            finished.add(record.partition())
+    table.close()
+    transform(lambda record: [(record.key(), regions.get(order(record)["customer"], "unknown"))])
 
 
 def database(*tables):

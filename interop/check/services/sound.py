@@ -8,8 +8,9 @@ import threading
 import time
 import uuid
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
-from shop import SETTINGS, Writer, batches, commit, copy_with_retries, database, main, order, polls, serve, stopping, subscribe, transform
+from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+from shop import SETTINGS, Writer, batches, commit, copy_with_retries, copy_with_small_queue, database, join_customers
+from shop import main, order, polls, serve, stopping, subscribe, transform
 
 
 def commits_each_batch():
@@ -58,18 +59,11 @@ def splits_words():
 
 
 def joins_customers():
-    """Reads the whole table of customers at each start, before it takes any order."""
-    table, regions, finished = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}), {}, set()
-    table.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in range(3)])
-    while len(finished) < 3:
-        record = table.poll()
-        if not record.error():
-            customer, region = record.value().decode().split()
-            regions[customer] = region
-        elif record.error().code() == KafkaError._PARTITION_EOF:
-            finished.add(record.partition())
-    table.close()
-    transform(lambda record: [(record.key(), regions[order(record)["customer"]])])
+    join_customers(timeout=-1)
+
+
+def waits_when_queue_is_full():
+    copy_with_small_queue(drops_when_full=False)
 
 
 def writes_avro():

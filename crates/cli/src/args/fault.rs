@@ -8,6 +8,8 @@ pub(crate) enum Fault {
     Crash(CrashPoint),
     Deploy,
     RefusedWrites,
+    StalledWrites,
+    StalledReads,
     SessionExpires,
     /// A scenario of the cluster.
     Cluster(Scenario),
@@ -35,7 +37,13 @@ impl Fault {
         crashes
             .into_iter()
             .map(Self::Crash)
-            .chain([Self::Deploy, Self::RefusedWrites, Self::SessionExpires])
+            .chain([
+                Self::Deploy,
+                Self::RefusedWrites,
+                Self::StalledWrites,
+                Self::StalledReads,
+                Self::SessionExpires,
+            ])
             .chain(scenarios.map(Self::Cluster))
     }
 
@@ -85,7 +93,15 @@ impl Fault {
             }
             Self::RefusedWrites => (
                 "refused-writes",
-                "for up to 32 s, writes fail with TOPIC_AUTHORIZATION_FAILED, which clients do not retry; before that, a transactional program has to abort once",
+                "writes fail with an error that clients do not retry: first single ones, and then all for up to 32 s",
+            ),
+            Self::StalledWrites => (
+                "stalled-writes",
+                "for 32 s, writes fail with NOT_ENOUGH_REPLICAS, which clients retry, while all remaining input arrives",
+            ),
+            Self::StalledReads => (
+                "stalled-reads",
+                "the program is restarted, and its fetches from one topic, such as a lookup table, get no response for 32 s",
             ),
             Self::SessionExpires => (
                 "session-expires",

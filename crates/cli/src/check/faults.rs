@@ -4,24 +4,30 @@
 //! the program, and the request is then dropped or stays applied. Everything that happens here can also happen in production, so the
 //! timing decides only whether a mistake is found. It cannot make a sound program fail.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use milena_broker::scenario::{Program, Scenario};
+use milena_broker::status::GroupStatus;
 use milena_broker::{FaultGuard, Intercept, InterceptAction};
 use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::feed::Feed;
 use super::input::Input;
 use super::process::wait_until;
 use super::rules::plan::LONG_HOLD;
-use super::run::{FEED_INTERVAL, Run, committed_offset, current_offsets};
+use super::run::{FEED_INTERVAL, FinishedRun, Run, committed_offset, current_offsets};
 use super::supervisor::{Phase, StopSignal};
 use crate::args::fault::{CrashPoint, Fault};
 
 /// How often the program is killed at a random moment. A crash at an exact step is played twice, or once for each output topic.
 const RANDOM_ROUNDS: usize = 4;
+/// The same for a program with a database. No request marks the gap between two of its transactions, so only these kills can hit it. If
+/// the program spends half of its time in that gap, four kills would miss it in one check of 16.
+const RANDOM_ROUNDS_WITH_DATABASE: usize = 12;
 /// The share of the remaining input in one burst.
 const BURST_SHARE: f64 = 0.1;
 /// The share that arrives while the program is down.
@@ -34,6 +40,12 @@ const STEP_TIME: Duration = Duration::from_millis(300);
 const AIMED_PORTIONS: u32 = 6;
 /// Writes are refused for at least this long, so that a program that exits also meets the refusal after its restart.
 const MIN_REFUSAL_TIME: Duration = Duration::from_secs(3);
+/// How often a single write to each topic is refused. That write can be the last one of its batch, which even a careless program checks.
+const SINGLE_REFUSALS: usize = 3;
+/// The other member of `rebalance` joins and leaves, and a cooperative group needs two rounds for each of these changes.
+const MAX_REVOCATIONS: usize = 4;
+/// Short enough for any session timeout.
+const HEARTBEAT_DELAY: Duration = Duration::from_secs(1);
 /// Long enough to remove a member from its group, and shorter than the request timeout of any client.
 const COMMIT_DELAY: Duration = Duration::from_secs(2);
 /// How long writes must be retried after SIGTERM.
@@ -74,10 +86,14 @@ impl Run<'_> {
             done = work => done,
             never = metering => never,
         };
+        self.release_rest();
+        done
+    }
+
+    fn release_rest(&self) {
         if let Some(feed) = self.input.feed() {
             feed.release(f64::INFINITY);
         }
-        done
     }
 
     /// Releases a share of the remaining lines that have an effect.
@@ -92,10 +108,7 @@ impl Run<'_> {
 
     /// Like [`release`](Self::release), but releases the whole tail if only that is left.
     fn release_burst(&self, share: f64) {
-        match self.input.feed() {
-            Some(feed) if self.is_at_tail() => feed.release(f64::INFINITY),
-            _ => self.release(share),
-        }
+        if self.is_at_tail() { self.release_rest() } else { self.release(share) }
     }
 
     /// See [`Reference::tail_lines`](super::rules::reference::Reference::tail_lines).
@@ -125,17 +138,19 @@ impl Run<'_> {
     }
 
     /// Starts the program, and plays the fault. Returns the reason if the fault met nothing that it could hurt.
-    pub(super) async fn play(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<Option<String>> {
+    pub(super) async fn play(&self, fault: Fault, run: &mut FinishedRun) -> anyhow::Result<Option<String>> {
         if fault != Fault::Cluster(Scenario::DeadBootstrapHost) {
             self.warm_up().await?;
         }
         let is_played = match fault {
             Fault::Cluster(scenario) => return self.play_scenario(scenario).await,
             Fault::RefusedWrites => self.refuse_writes().await?,
+            Fault::StalledWrites => self.stall_writes().await?,
+            Fault::StalledReads => self.stall_reads(&mut run.notes).await?,
             Fault::SessionExpires => self.expire_session().await?,
             Fault::Crash(_) | Fault::Deploy => {
-                self.stop_repeatedly(fault, stops).await?;
-                !stops.is_empty()
+                self.stop_repeatedly(fault, &mut run.stops).await?;
+                !run.stops.is_empty()
             }
         };
         Ok((!is_played).then(|| "the program did not send the request that the fault waits for".to_owned()))
@@ -179,10 +194,37 @@ impl Run<'_> {
             .as_deref()
             .filter(|_| scenario == Scenario::UnreplicatedLeaderDies);
         let play = self.cluster.play(scenario, topic).seed(self.plan.seed).timeout(self.setup.args.timeout);
-        let played = play.program(self).await?;
+        let played = tokio::select! {
+            played = play.program(self) => played?,
+            Err(error) = self.release_bursts_before_revocations(), if scenario == Scenario::Rebalance => return Err(error),
+        };
         // A program that exits in a rebalance has felt it, even though the other member is then left without partitions.
         let has_exited = scenario == Scenario::Rebalance && self.supervisor.status().exits > exits;
         Ok(played.not_tested.filter(|_| !has_exited))
+    }
+
+    /// Makes sure that the program has unfinished work when it loses its partitions.
+    ///
+    /// A member learns of a rebalance from the response to its next heartbeat, up to seconds later. At the metered rate, a worker is idle
+    /// most of that time. So that heartbeat is held until the program has begun a burst.
+    async fn release_bursts_before_revocations(&self) -> anyhow::Result<()> {
+        let is_rebalancing = |group: &GroupStatus| !group.members.is_empty() && group.state != "Stable";
+        for _ in 0..MAX_REVOCATIONS {
+            while self.supervisor.status().phase != Phase::Working
+                || !self.groups().await?.iter().any(is_rebalancing)
+            {
+                sleep(STEP_TIME / 10).await;
+            }
+            let hold =
+                |api| self.cluster.intercept(Intercept::on(api), InterceptAction::delay(HEARTBEAT_DELAY));
+            let held = [hold(ApiKey::Heartbeat)?, hold(ApiKey::ConsumerGroupHeartbeat)?];
+            if self.wait_for_trigger(self.plan.request_timeout, || held.iter().any(is_hit)).await {
+                timeout(HEARTBEAT_DELAY, self.wait_for_moment(0.5)).await.ok();
+            }
+            drop(held);
+            sleep(STEP_TIME).await;
+        }
+        Ok(())
     }
 
     async fn refuse_writes(&self) -> anyhow::Result<bool> {
@@ -196,28 +238,98 @@ impl Run<'_> {
             self.release_burst(BURST_SHARE);
             sleep(self.plan.request_timeout).await;
         }
-        let rounds = topics.len() + usize::from(self.tail_lines() > 0);
+        // Any program notices that all of its writes fail. One that checks only the last write of a batch, or that lets a success overwrite
+        // an error, loses records only if one broker refuses them while the others do not. A transaction would fail as a whole.
+        let single_rounds =
+            if self.plan.profile.usage.has_transactions { 0 } else { SINGLE_REFUSALS * topics.len() };
+        let tail_round = single_rounds + topics.len();
+        let rounds = tail_round + usize::from(self.tail_lines() > 0);
         for (round, topic) in topics.iter().copied().cycle().take(rounds).enumerate() {
             if is_played {
                 // The program may have stopped at the previous refusal. First it gets the chance to commit what it has not written.
-                self.wait_for_commit(self.plan.profile.commit_interval * 2).await;
-                self.supervisor.begin_downtime("the program gets SIGTERM");
-                self.supervisor.stop(StopSignal::Terminate).await?;
-                self.supervisor.expire_sessions().await?;
+                self.stop_after_commit().await?;
                 self.restart().await;
             }
-            if round == topics.len() {
+            if round == tail_round {
                 self.advance_to_tail().await?;
             }
             let action = InterceptAction::error(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+            let writes = Intercept::on(ApiKey::Produce).topic(topic);
+            if round < single_rounds {
+                is_played |= self.hold(writes.times(1), action).await?.is_some();
+                sleep(STEP_TIME).await;
+                continue;
+            }
             let exits = self.supervisor.status().exits;
-            let refusal = self.hold(Intercept::on(ApiKey::Produce).topic(topic), action).await?;
+            let refusal = self.hold(writes, action).await?;
             sleep(MIN_REFUSAL_TIME).await;
             let has_exited = || self.supervisor.status().exits > exits;
             self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, has_exited).await;
             is_played |= refusal.is_some();
         }
         Ok(is_played)
+    }
+
+    /// Makes the program retry all writes for a long time, while the rest of its input piles up in its queues.
+    ///
+    /// The crashes hold writes too, but their restart repairs whatever the program has dropped and not yet committed. Here it goes on.
+    /// The writes get an error instead of a delay, so that no request of an abandoned connection can overtake a later one.
+    async fn stall_writes(&self) -> anyhow::Result<bool> {
+        let mut guards = Vec::new();
+        for topic in self.output_topics() {
+            let action = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
+            guards.push(self.cluster.intercept(Intercept::on(ApiKey::Produce).topic(topic), action)?);
+        }
+        let is_played = self.provoke(|| guards.iter().any(is_hit)).await;
+        if is_played {
+            self.release_rest();
+            wait_until(LONG_HOLD, || self.is_done()).await;
+        }
+        Ok(is_played)
+    }
+
+    /// Restarts the program once for each topic that it reads beside its input, and holds its first fetches from that topic.
+    ///
+    /// Such a topic holds a lookup table, or the state that the program restores. Suppose that it reads that topic until a `poll(3)` is
+    /// empty. Behind a slow broker it then begins with an empty table, and writes wrong results without any error.
+    async fn stall_reads(&self, notes: &mut Vec<String>) -> anyhow::Result<bool> {
+        // Only a restart shows all topics, because a changelog may not even exist at the first start.
+        self.release_burst(BURST_SHARE);
+        sleep(self.plan.profile.result_pause).await;
+        self.stop_after_commit().await?;
+        self.restart().await;
+        let mut topics: BTreeSet<_> =
+            self.cluster.traffic().rereads.into_keys().map(|(topic, _)| topic).collect();
+        if let [(only_input, _)] = &self.setup.args.feeds[..] {
+            topics.remove(only_input);
+        }
+        if topics.is_empty() {
+            notes.push("The program reads no topic beside its input, so it was only restarted.".to_owned());
+        }
+        for topic in topics {
+            self.stop_after_commit().await?;
+            let fetches = Intercept::on(ApiKey::Fetch).topic(&topic);
+            let held = self.cluster.intercept(fetches, InterceptAction::delay(LONG_HOLD))?;
+            self.supervisor.start();
+            let start_timeout = self.plan.profile.startup_time + self.plan.request_timeout;
+            if wait_until(start_timeout, || is_hit(&held)).await {
+                self.release_burst(BURST_SHARE);
+                wait_until(LONG_HOLD, || self.is_done()).await;
+                notes.push(format!("The fetches from {topic} were held after a restart."));
+            }
+            drop(held);
+            // Waits until the program is at work, or the next SIGTERM would hit it while it is still loading.
+            self.restart().await;
+        }
+        Ok(true)
+    }
+
+    /// Gives the program the time for one more commit, and stops it with SIGTERM.
+    async fn stop_after_commit(&self) -> anyhow::Result<()> {
+        self.wait_for_commit(self.plan.profile.commit_interval * 2).await;
+        self.supervisor.begin_downtime("the program gets SIGTERM");
+        self.supervisor.stop(StopSignal::Terminate).await?;
+        self.supervisor.expire_sessions().await
     }
 
     /// Removes the program from its groups while its commit is delayed, so that the coordinator refuses that commit.
@@ -244,12 +356,14 @@ impl Run<'_> {
         let (mut random, mut commit_period) = (StdRng::seed_from_u64(self.plan.seed), None);
         let (drop_request, drop_response) = (InterceptAction::lose_request, InterceptAction::lose_response);
         let topics = self.output_topics();
+        let has_database = self.setup.args.observe.is_some() || self.setup.args.reset.is_some();
+        let random_rounds = if has_database { RANDOM_ROUNDS_WITH_DATABASE } else { RANDOM_ROUNDS };
         let rounds = match fault {
             Fault::Crash(AfterCommit) => 4 * topics.len().max(1),
             Fault::Crash(BeforeWrite) | Fault::Deploy => 2 * topics.len().max(2),
             Fault::Crash(AfterWrite) => topics.len().max(2),
             Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
-            _ => RANDOM_ROUNDS + topics.len(),
+            _ => random_rounds + topics.len(),
         };
         let can_lose_work =
             matches!(fault, Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy);
@@ -292,7 +406,7 @@ impl Run<'_> {
                         .await?
                 }
                 // A random moment seldom falls into the milliseconds before a write arrives, so a loss there would hardly ever repeat.
-                Fault::Crash(CrashPoint::AfterFetch) if (RANDOM_ROUNDS..rounds).contains(&round) => {
+                Fault::Crash(CrashPoint::AfterFetch) if (random_rounds..rounds).contains(&round) => {
                     self.hold(writes(round), drop_request()).await?
                 }
                 _ => self.wait_for_moment(moment).await,
@@ -380,10 +494,14 @@ impl Run<'_> {
             Input::Feed(_) => self.cluster.traffic().requests.fetches,
             _ => self.input.activity(&self.cluster.traffic()),
         };
-        let before = received();
+        let (before, released_before) = (received(), self.input.feed().map_or(0.0, Feed::released));
         let has_work = self.provoke(|| received() > before).await;
+        let burst = match self.input.feed() {
+            Some(feed) => (feed.released() - released_before) / feed.total() as f64,
+            None => BURST_SHARE,
+        };
         // The square favours early moments, because the measured time of a quick program is mostly waiting.
-        sleep(self.plan.profile.work_time.mul_f64(BURST_SHARE * share * share)).await;
+        sleep(self.plan.profile.work_time.mul_f64(burst * share * share)).await;
         (has_work && !self.is_done()).then_some(Trigger { held: None })
     }
 

@@ -138,7 +138,8 @@ impl Run<'_> {
         run.facts.resumes_transactions = self.supervisor.status().expired.transactions > 0
             && self.cluster.traffic().requests.late_transaction_commits > 0;
         run.facts.usage = run.profile.usage.clone();
-        Ok(FinishedRun { result: collector.result, notes: self.supervisor.notes(), ..run })
+        run.notes.extend(self.supervisor.notes());
+        Ok(FinishedRun { result: collector.result, ..run })
     }
 
     async fn perform_without_faults(
@@ -202,7 +203,7 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         (self.show)("playing the fault");
         let started_at = Instant::now();
-        run.facts.not_played = self.with_metered_input(self.play(fault, &mut run.stops)).await?;
+        run.facts.not_played = self.with_metered_input(self.play(fault, run)).await?;
         (run.facts.fault, run.fault_time) = (Some(fault), started_at.elapsed());
         if let Input::Drive(driver) = self.input {
             let accepted = driver.accepted();

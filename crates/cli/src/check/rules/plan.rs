@@ -13,8 +13,8 @@ const MIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
 const MIN_FEED_TIME: Duration = Duration::from_secs(30);
 /// The same in commit intervals, for a program that rarely commits.
 const FEED_TIME_IN_COMMITS: u32 = 10;
-/// The writes to each topic are once held and once refused for this long, because a program shows how it handles a failed write only when
-/// it gives up. For example, it may call `flush(30)` and ignore the result, or skip a record after retrying it for 1, 2, 4 and 8 s.
+/// Requests are held or refused for this long, because a program shows how it handles a failed request only when it gives up. For example,
+/// it may call `flush(30)` and ignore the result, or skip a record after retrying it for 1, 2, 4 and 8 s.
 pub(crate) const LONG_HOLD: Duration = Duration::from_secs(32);
 
 /// The parts of Kafka that a program uses.
@@ -63,13 +63,11 @@ impl Profile {
         use CrashPoint::{
             AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
         };
-        use Fault::{Cluster, Crash, Deploy, RefusedWrites, SessionExpires};
+        use Fault::{Cluster, Crash, Deploy, RefusedWrites, SessionExpires, StalledWrites};
 
         let usage = &self.usage;
         Some(match fault {
-            Crash(_) | Deploy | RefusedWrites | SessionExpires if !setting.can_compare => {
-                "there is no result to compare"
-            }
+            _ if !setting.can_compare && !matches!(fault, Cluster(_)) => "there is no result to compare",
             Crash(AfterCommit | BeforeCommit) if !usage.commits => {
                 "the program commits no offsets outside of transactions"
             }
@@ -78,6 +76,7 @@ impl Profile {
             }
             Crash(BeforeWrite | AfterWrite)
             | RefusedWrites
+            | StalledWrites
             | Cluster(Scenario::UnreplicatedLeaderDies | Scenario::LostAcknowledgements)
                 if usage.written_topics.is_empty() =>
             {
@@ -123,9 +122,12 @@ impl Profile {
             Fault::Crash(CrashPoint::AfterCommit) => (5, 10, 2 + long_holds),
             Fault::Crash(CrashPoint::BeforeWrite) if !self.usage.commits => (4, 2, 2 + long_holds),
             // A program that exits ends the refusal early.
-            Fault::RefusedWrites => (1, 2, long_holds / 2),
+            Fault::RefusedWrites => (4, 5, long_holds / 2),
             Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
+            Fault::StalledWrites => (1, 2, LONG_HOLD.as_secs()),
+            // Most programs read only one topic, so nothing is held.
+            Fault::StalledReads => (2, 3, 1),
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),
             Fault::Cluster(_) | Fault::SessionExpires => (1, 2, 5),
         };

@@ -297,13 +297,21 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
         (Source::Accepted, _) => {
             "The program probably accepts a request before its record is durable. Wait for the acknowledgement, check it, and only then respond."
         }
+        (_, Some(Fault::StalledReads)) => {
+            "If the program passes `deploy`, it probably takes an empty poll for the end of a topic, or begins its work before it has loaded its state. Read up to the end offsets of all partitions first."
+        }
+        (_, Some(Fault::StalledWrites)) if is_loss && !run.usage.has_transactions => {
+            "The program probably drops records when a queue is full, or when a write times out. Wait, pause the consumer, or exit before their input is committed."
+        }
         (_, Some(Fault::Deploy)) if is_loss => {
             "The program probably commits or drops unfinished work when it shuts down. Finish the work and flush the producer before the last commit."
         }
         (_, Some(Fault::SessionExpires | Fault::Cluster(Scenario::Rebalance))) if is_loss => {
             "The program probably commits or drops unfinished work when its partitions are revoked. In the revocation callback, commit only the work that is finished."
         }
-        (_, Some(Fault::RefusedWrites | Fault::Cluster(_))) if is_loss && run.usage.has_transactions => {
+        (_, Some(Fault::RefusedWrites | Fault::StalledWrites | Fault::Cluster(_)))
+            if is_loss && run.usage.has_transactions =>
+        {
             "The program probably goes on reading after it has aborted a transaction. Seek back to the committed offsets, or exit."
         }
         (Source::Topic(..), Some(Fault::RefusedWrites | Fault::Cluster(_))) if is_loss => {
