@@ -44,7 +44,7 @@ pub(crate) struct CheckArgs {
     #[arg(long = "preload", value_name = "TOPIC=FILE", value_parser = feed)]
     pub(crate) preloads: Vec<(String, PathBuf)>,
     /// A shell command that sends requests to the program, and prints a unique id for each one that was accepted. Each id must reach a key, a
-    /// value or a line of --observe
+    /// value or a line of --observe. Six copies of the command run side by side
     #[arg(long, value_name = "COMMAND", conflicts_with = "feeds")]
     pub(crate) drive: Option<String>,
     /// A shell command that prints the program's results outside of Kafka, such as the rows of a table, in any order

@@ -14,6 +14,9 @@ use super::process::{ChildProcess, Environment, Output};
 
 /// How often the ids of `--drive` are read, and how soon that command is restarted.
 const DRIVE_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of copies of `--drive` that run side by side. The usual script sends one request at a time. The program would then never
+/// have two records in a batch, and a mistake with a batch that fails only in part could not show.
+const DRIVE_COPIES: usize = 6;
 
 pub(super) enum Input {
     Feed(Feed),
@@ -95,17 +98,22 @@ impl RequestDriver {
     }
 
     async fn run(&self, environment: &Environment, log: &Output) -> anyhow::Result<()> {
-        loop {
+        let start_copy = || {
             let output = Output::captured();
-            let mut child = ChildProcess::spawn(environment.shell(&self.script), &output, log)?;
-            let mut has_ended = false;
-            while !has_ended {
-                sleep(DRIVE_INTERVAL).await;
-                if self.is_stopped() {
-                    return Ok(());
-                }
-                has_ended = child.exit_status().is_some();
+            anyhow::Ok((ChildProcess::spawn(environment.shell(&self.script), &output, log)?, output))
+        };
+        let mut copies = (0..DRIVE_COPIES).map(|_| start_copy()).collect::<Result<Vec<_>, _>>()?;
+        loop {
+            sleep(DRIVE_INTERVAL).await;
+            if self.is_stopped() {
+                return Ok(());
+            }
+            for (child, output) in &mut copies {
+                let has_ended = child.exit_status().is_some();
                 self.ids.lock().extend(output.take_lines()?);
+                if has_ended {
+                    (*child, *output) = start_copy()?;
+                }
             }
         }
     }

@@ -167,7 +167,7 @@ impl Difference {
             }
             if is_found.insert(id.as_bytes(), false).is_some() {
                 return Err(format!(
-                    "--drive printed `{id}` twice, but ids must be unique, also after a restart of the command"
+                    "--drive printed `{id}` twice, but ids must be unique, also among several copies of the command. Use random ids"
                 ));
             }
         }
