@@ -84,7 +84,7 @@ pub(crate) struct CheckArgs {
     /// Repeat the choices of an earlier check
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
-    /// Make up to N runs with each fault, and stop at the first one that does not pass
+    /// Make up to N runs with each fault, and stop at the first one that fails
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
     pub(crate) attempts: u8,
     /// The variable that gets the bootstrap list

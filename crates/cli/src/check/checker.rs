@@ -162,9 +162,13 @@ impl Checker {
     pub(super) async fn check_fault(&self, fault: Fault) -> anyhow::Result<RunOutcome> {
         let mut outcome = self.new_outcome(Some(fault));
         for _ in 0..self.setup.args.attempts {
-            let checked = self.run_fault(fault, &mut outcome).await;
-            undecided_on_error(checked, &mut outcome.judgement)?;
-            if outcome.judgement.verdict != Passed {
+            let mut attempt = self.new_outcome(Some(fault));
+            let checked = self.run_fault(fault, &mut attempt).await;
+            undecided_on_error(checked, &mut attempt.judgement)?;
+            if attempt.judgement.verdict >= outcome.judgement.verdict {
+                outcome = attempt;
+            }
+            if outcome.judgement.verdict == Failed {
                 break;
             }
         }
