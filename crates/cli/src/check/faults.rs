@@ -146,7 +146,10 @@ impl Run<'_> {
             Fault::Cluster(scenario) => return self.play_scenario(scenario).await,
             Fault::RefusedWrites => self.refuse_writes().await?,
             Fault::StalledWrites => self.stall_writes().await?,
-            Fault::StalledReads => self.stall_reads(&mut run.notes).await?,
+            Fault::StalledReads => {
+                run.facts.held_topics = self.stall_reads().await?;
+                true
+            }
             Fault::SessionExpires => self.expire_session().await?,
             Fault::Crash(_) | Fault::Deploy => {
                 self.stop_repeatedly(fault, &mut run.stops).await?;
@@ -292,7 +295,9 @@ impl Run<'_> {
     ///
     /// Such a topic holds a lookup table, or the state that the program restores. Suppose that it reads that topic until a `poll(3)` is
     /// empty. Behind a slow broker it then begins with an empty table, and writes wrong results without any error.
-    async fn stall_reads(&self, notes: &mut Vec<String>) -> anyhow::Result<bool> {
+    ///
+    /// Returns the topics whose fetches were held.
+    async fn stall_reads(&self) -> anyhow::Result<Vec<String>> {
         // Only a restart shows all topics, because a changelog may not even exist at the first start.
         self.release_burst(BURST_SHARE);
         sleep(self.plan.profile.result_pause).await;
@@ -303,9 +308,7 @@ impl Run<'_> {
         if let [(only_input, _)] = &self.setup.args.feeds[..] {
             topics.remove(only_input);
         }
-        if topics.is_empty() {
-            notes.push("The program reads no topic beside its input, so it was only restarted.".to_owned());
-        }
+        let mut held_topics = Vec::new();
         for topic in topics {
             self.stop_after_commit().await?;
             let fetches = Intercept::on(ApiKey::Fetch).topic(&topic);
@@ -315,13 +318,13 @@ impl Run<'_> {
             if wait_until(start_timeout, || is_hit(&held)).await {
                 self.release_burst(BURST_SHARE);
                 wait_until(LONG_HOLD, || self.is_done()).await;
-                notes.push(format!("The fetches from {topic} were held after a restart."));
+                held_topics.push(topic);
             }
             drop(held);
             // Waits until the program is at work, or the next SIGTERM would hit it while it is still loading.
             self.restart().await;
         }
-        Ok(true)
+        Ok(held_topics)
     }
 
     /// Gives the program the time for one more commit, and stops it with SIGTERM.

@@ -100,7 +100,7 @@ impl CheckOutcome {
 impl RunOutcome {
     fn lines(&self) -> Vec<String> {
         let (mut lines, has_passed) = (Vec::new(), self.judgement.verdict == CheckVerdict::Passed);
-        if self.judgement.verdict == CheckVerdict::Failed {
+        if self.judgement.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty()) {
             lines.push(format!("Fault: {}.", self.description));
             lines.extend(self.stops.iter().map(|stop| format!("  {stop}")));
         }

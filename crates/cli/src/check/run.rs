@@ -138,8 +138,7 @@ impl Run<'_> {
         run.facts.resumes_transactions = self.supervisor.status().expired.transactions > 0
             && self.cluster.traffic().requests.late_transaction_commits > 0;
         run.facts.usage = run.profile.usage.clone();
-        run.notes.extend(self.supervisor.notes());
-        Ok(FinishedRun { result: collector.result, ..run })
+        Ok(FinishedRun { result: collector.result, notes: self.supervisor.notes(), ..run })
     }
 
     async fn perform_without_faults(

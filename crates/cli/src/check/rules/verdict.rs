@@ -66,6 +66,8 @@ pub(crate) struct RunFacts {
     pub(crate) fault: Option<Fault>,
     /// The reason, if the fault met no request that it could hurt.
     pub(crate) not_played: Option<String>,
+    /// The topics whose fetches `stalled-reads` has held.
+    pub(crate) held_topics: Vec<String>,
     pub(crate) ending: Ending,
     /// The state at the end of the run.
     pub(crate) last: Sample,
@@ -137,6 +139,12 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
     if judgement.verdict == CheckVerdict::Failed && !is_complete && run.resumes_transactions {
         judgement.facts.push("However, the program tried to commit a transaction that the check had aborted when the program ended. The check cannot judge a program that resumes its transactions.".to_owned());
         (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
+    }
+    if run.fault == Some(Fault::StalledReads) {
+        judgement.facts.push(match &run.held_topics[..] {
+            [] => "The program read no topic beside its input, so it was only restarted.".to_owned(),
+            topics => format!("The fetches from these topics were held: {}.", topics.join(", ")),
+        });
     }
     if let Some(reason) = &run.not_played {
         judgement
@@ -233,6 +241,11 @@ fn judge_difference(
         let has_finished = run.ending != Ending::Livelock && run.last.is_fetched && !run.keeps_exiting;
         if verdict == Failed && has_finished && judgement.advice.is_empty() {
             judgement.advice.push(advice(run, part).to_owned());
+            if matches!(run.fault, Some(Fault::Cluster(scenario)) if scenario != Scenario::Rebalance)
+                && !part.missing.is_empty()
+            {
+                judgement.advice.push("If the program already does that, its client library may report success for a batch that was written only in part, as kafkajs 2.2.4 does.".to_owned());
+            }
         }
     }
 }
@@ -297,13 +310,13 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
         (Source::Accepted, _) => {
             "The program probably accepts a request before its record is durable. Wait for the acknowledgement, check it, and only then respond."
         }
-        (_, Some(Fault::StalledReads)) => {
-            "If the program passes `deploy`, it probably takes an empty poll for the end of a topic, or begins its work before it has loaded its state. Read up to the end offsets of all partitions first."
+        _ if !run.held_topics.is_empty() => {
+            "The program probably takes an empty poll for the end of a topic, or begins its work before it has loaded its state. Read up to the end offsets of all partitions first."
         }
         (_, Some(Fault::StalledWrites)) if is_loss && !run.usage.has_transactions => {
             "The program probably drops records when a queue is full, or when a write times out. Wait, pause the consumer, or exit before their input is committed."
         }
-        (_, Some(Fault::Deploy)) if is_loss => {
+        (_, Some(Fault::Deploy | Fault::StalledReads)) if is_loss => {
             "The program probably commits or drops unfinished work when it shuts down. Finish the work and flush the producer before the last commit."
         }
         (_, Some(Fault::SessionExpires | Fault::Cluster(Scenario::Rebalance))) if is_loss => {
@@ -327,6 +340,9 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
             if run.usage.has_transactions && run.usage.commits && part.unexpected.is_empty() =>
         {
             "The program probably commits its offsets outside of its transaction. Send them to the transaction instead."
+        }
+        _ if part.unexpected.is_empty() && matches!(run.last.commits, Commits::Behind(_)) => {
+            "The program's commits never reach the end of its input, so each restart repeats records. It probably commits the offset of the last record instead of the next offset."
         }
         _ if run.usage.has_transactions => {
             "The program probably keeps state or a position that is not rolled back with its transaction. If it reads its own topics, it could also be reading aborted records."
