@@ -71,9 +71,10 @@ impl Fault {
                 "crash-before-commit",
                 "the program is killed when an offset commit arrives, and the commit is dropped",
             ),
-            Self::Crash(BeforeWrite) => {
-                ("crash-before-write", "the program is killed when a write arrives, and the write is dropped")
-            }
+            Self::Crash(BeforeWrite) => (
+                "crash-before-write",
+                "the program is killed when a write arrives, at times after waiting for it for 32 s, and the write is dropped",
+            ),
             Self::Crash(AfterWrite) => {
                 ("crash-after-write", "the program is killed after a write, before its acknowledgement")
             }
@@ -93,7 +94,7 @@ impl Fault {
             }
             Self::RefusedWrites => (
                 "refused-writes",
-                "writes fail with an error that clients do not retry: first single ones, and then all for up to 32 s",
+                "writes fail with an error that clients do not retry: first single ones, and then all for up to 32 s; between the rounds, the program is restarted with SIGTERM",
             ),
             Self::StalledWrites => (
                 "stalled-writes",
@@ -101,7 +102,7 @@ impl Fault {
             ),
             Self::StalledReads => (
                 "stalled-reads",
-                "the program is restarted, and its fetches from one topic, such as a lookup table, get no response for 32 s",
+                "the program is restarted with SIGTERM, and if it reads a topic beside its input, its fetches from there get no response for 32 s",
             ),
             Self::SessionExpires => (
                 "session-expires",
