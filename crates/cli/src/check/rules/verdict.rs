@@ -244,7 +244,7 @@ fn judge_difference(
             if matches!(run.fault, Some(Fault::Cluster(scenario)) if scenario != Scenario::Rebalance)
                 && !part.missing.is_empty()
             {
-                judgement.advice.push("If the program already does that, its client library may report success for a batch that was written only in part, as kafkajs 2.2.4 does.".to_owned());
+                judgement.advice.push("If the program already does that, look at how it handles a retry. Its client library may also report success for a batch that was written only in part.".to_owned());
             }
         }
     }
@@ -296,6 +296,9 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
                 Some(missing @ 1..) => format!("{} records or lines missing", count(missing)),
                 _ => "input left".to_owned(),
             };
+            if run.usage.has_transactions && run.fault == Some(Fault::Cluster(Scenario::Outage)) {
+                judgement.advice.push("If the program uses librdkafka, this may be https://github.com/confluentinc/librdkafka/issues/5511.".to_owned());
+            }
             (Failed, format!("The program hung: with {left}, it made no progress on a healthy cluster for the whole --timeout. A restart cured it."))
         }
     };
@@ -319,7 +322,13 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
         (_, Some(Fault::Deploy | Fault::StalledReads)) if is_loss => {
             "The program probably commits or drops unfinished work when it shuts down. Finish the work and flush the producer before the last commit."
         }
-        (_, Some(Fault::SessionExpires | Fault::Cluster(Scenario::Rebalance))) if is_loss => {
+        (_, Some(Fault::Deploy | Fault::StalledReads)) if !part.unexpected.is_empty() => {
+            "The program probably writes a wrong result for work that its shutdown has cancelled, or loses state that it keeps in memory."
+        }
+        (_, Some(Fault::SessionExpires | Fault::Crash(CrashPoint::BeforeCommit))) if is_loss => {
+            "The program probably mishandles redelivered records. It may skip a whole batch of which it has handled only a part, or remember a record as done before its result is durable."
+        }
+        (_, Some(Fault::Cluster(Scenario::Rebalance))) if is_loss => {
             "The program probably commits or drops unfinished work when its partitions are revoked. In the revocation callback, commit only the work that is finished."
         }
         (_, Some(Fault::RefusedWrites | Fault::StalledWrites | Fault::Cluster(_)))
