@@ -152,14 +152,22 @@ async fn controller_retries_after_an_error_response() {
         assert!(cluster.intercepts.all_used_up());
     }
     assert_eq!(cluster.controller(), Some(controller));
+    cluster.shutdown().await.unwrap();
+}
 
-    // STALE_CONTROLLER_EPOCH means that there is a newer controller, so this one must resign.
-    let refusal = InterceptAction::error(ErrorCode::STALE_CONTROLLER_EPOCH);
-    let on = Intercept::on(ApiKey::LeaderAndIsr).broker(other).times(1);
-    let _once = cluster.intercept(on, refusal).unwrap();
-    cluster.create_topic("led", 3, 3).await.unwrap();
-    assert!(cluster.intercepts.all_used_up());
-    cluster.create_topic("by-another", 3, 3).await.unwrap();
+/// STALE_CONTROLLER_EPOCH means that there is a newer controller, so this one must resign. There are several rounds, because the same
+/// broker can win the next election.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn create_topics_returns_when_the_controller_resigns() {
+    let cluster = three_brokers().await;
+    for round in 0..6 {
+        let refusal = InterceptAction::error(ErrorCode::STALE_CONTROLLER_EPOCH);
+        let _once = cluster.intercept(Intercept::on(ApiKey::LeaderAndIsr).times(1), refusal).unwrap();
+        let name = format!("topic-{round}");
+        let created = tokio::time::timeout(WAIT_TIMEOUT, cluster.create_topic(&name, 3, 3)).await;
+        created.expect("the request has waited for its own timeout").unwrap();
+        assert!(cluster.intercepts.all_used_up());
+    }
     cluster.shutdown().await.unwrap();
 }
 

@@ -68,8 +68,8 @@ pub(crate) struct Controller {
     /// Locked while the state is saved.
     active: Mutex<Option<ActiveController>>,
     is_active: Arc<AtomicBool>,
-    /// Wakes waiting requests after each event of the active controller. A watch channel would wake them in random order.
-    events: Notify,
+    /// Wakes waiting requests after each event of the active controller, and at its end. A watch channel would wake them in random order.
+    events: Arc<Notify>,
     /// Start of the engine's time.
     started: Instant,
     own: Weak<Self>,
@@ -83,20 +83,25 @@ struct ActiveController {
     _is_active: IsActive,
 }
 
-/// Sets `Controller::is_active` until it is dropped.
+/// Sets `Controller::is_active` until it is dropped, and then wakes the waiting requests. A former controller gets no further responses
+/// from the brokers, so a CreateTopics would otherwise wait for its whole timeout.
 #[derive(Debug)]
-struct IsActive(Arc<AtomicBool>);
+struct IsActive {
+    flag: Arc<AtomicBool>,
+    events: Arc<Notify>,
+}
 
 impl IsActive {
-    fn new(flag: &Arc<AtomicBool>) -> Self {
-        flag.store(true, Ordering::Release);
-        Self(flag.clone())
+    fn new(controller: &Controller) -> Self {
+        controller.is_active.store(true, Ordering::Release);
+        Self { flag: Arc::clone(&controller.is_active), events: Arc::clone(&controller.events) }
     }
 }
 
 impl Drop for IsActive {
     fn drop(&mut self) {
-        self.0.store(false, Ordering::Release);
+        self.flag.store(false, Ordering::Release);
+        self.events.notify_waiters();
     }
 }
 
@@ -114,7 +119,7 @@ impl Controller {
             delivery,
             active: Mutex::new(None),
             is_active: Arc::default(),
-            events: Notify::new(),
+            events: Arc::default(),
             started: Instant::now(),
             own: own.clone(),
         })
@@ -150,7 +155,7 @@ impl Controller {
                 Ok((info, state)) => {
                     tracing::info!(broker = own, epoch = info.epoch, "this broker is the controller");
                     let engine = ControllerEngine::elected(self.config.clone(), state);
-                    let _is_active = IsActive::new(&self.is_active);
+                    let _is_active = IsActive::new(self);
                     *active = Some(ActiveController { info, engine, channels: self.channels(), _is_active });
                 }
                 // Another broker was elected, or the session of this one has timed out. The registry will report it.
@@ -537,7 +542,6 @@ impl Controller {
         if let Err(error) = self.registry.resign(info) {
             tracing::debug!(%error, "another controller was elected already");
         }
-        self.events.notify_waiters();
         match error {
             ClusterRegistryError::Refused(RegistryError::StaleControllerEpoch { .. }) => not_controller(),
             error => failed(error),
