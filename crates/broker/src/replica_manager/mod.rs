@@ -371,6 +371,10 @@ impl ReplicaManager {
 
     /// Stops serving replicas, and deletes their logs if the request says so (StopReplica). Blocking.
     pub(crate) fn stop_replicas(&self, request: &StopReplica) {
+        // In a controlled shutdown, this request can arrive before the last checkpoint, which sees only the partitions that are served.
+        if request.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.delete) {
+            self.checkpoint_high_watermarks();
+        }
         self.remove_partitions(&request.topics).iter().for_each(HostedPartition::stop);
         for topic in &request.topics {
             self.notify_role_watch(&topic.name);

@@ -13,7 +13,7 @@ use milena_storage::fs::{FaultyFileSystem, FsOperation, MemoryFileSystem, Shared
 use milena_storage::{PRODUCER_ID_EXPIRATION_MS, TopicPartition};
 use tokio::time::timeout;
 
-use super::recreation::{OTHER, OWN, leader_append, manager, records, role};
+use super::recreation::{OTHER, OWN, leader_append, manager, records, role, stop_replica};
 use super::view::append_aborted;
 use crate::configs::DEFAULT_REPLICA_LAG_TIME_MAX;
 use crate::replica_manager::purgatory::Waiter;
@@ -288,6 +288,21 @@ fn transactions_45_index_without_its_count_is_rebuilt() {
         fs.remove_file(&Path::new("logs/t-0/00000000000000000000").with_extension(suffix)).unwrap();
     }
     assert_eq!(manager(&fs).logs().logs()[0].reader().aborted_transactions(0, 2).len(), 1);
+}
+
+/// In a controlled shutdown, StopReplica races with the closing of the logs.
+#[test]
+fn replication_24_stopped_replica_keeps_its_high_watermark() {
+    let fs = MemoryFileSystem::shared();
+    let first = manager(&fs);
+    first.become_leader_or_follower(&[role(TOPIC, OWN, 0, &[OWN])]);
+    first.partition("t", 0).unwrap().append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+    stop_replica(&first, false);
+    first.close_logs().unwrap();
+    drop(first);
+    let second = manager(&fs);
+    second.become_leader_or_follower(&[role(TOPIC, OTHER, 1, &[OTHER, OWN])]);
+    assert_eq!(second.partition("t", 0).unwrap().high_watermark(), 3);
 }
 
 /// Returns a leader with three replicas, of which `isr` are in sync.

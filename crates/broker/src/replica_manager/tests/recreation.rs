@@ -44,7 +44,11 @@ pub(super) fn role(id: Uuid, leader: i32, leader_epoch: i32, replicas: &[i32]) -
 }
 
 fn delete(manager: &ReplicaManager) {
-    let partition = StopReplicaPartition { partition: 0, leader_epoch: -2, delete: true };
+    stop_replica(manager, true);
+}
+
+pub(super) fn stop_replica(manager: &ReplicaManager, delete: bool) {
+    let partition = StopReplicaPartition { partition: 0, leader_epoch: -2, delete };
     let topic = StopReplicaTopic { name: "t".into(), partitions: vec![partition] };
     manager.stop_replicas(&StopReplica { topics: vec![topic] });
 }
