@@ -76,6 +76,7 @@ COLLECTION = [
     sound("announces-customers"),
     sound("splits-words"),
     sound("joins-customers", PRELOAD),
+    sound("caches-customers", PRELOAD),
     sound("waits-when-queue-is-full"),
     sound("writes-avro", [*FEED, "--schema-registry"]),
     sound("deduplicates", RESET),
@@ -117,6 +118,7 @@ COLLECTION = [
     faulty("marks-before-inserting", "crash-after-fetch", OBSERVE),
     faulty("drops-when-queue-is-full", "stalled-writes"),
     faulty("loads-until-empty-poll", "stalled-reads", PRELOAD),
+    faulty("caches-until-empty-poll", "stalled-reads", PRELOAD),
     faulty("new-group-at-each-start", "crash-after-fetch"),
     faulty("hangs-after-a-timeout", "outage"),
 ]

@@ -8,8 +8,8 @@ import time
 import uuid
 
 from confluent_kafka import KafkaException
-from shop import Writer, batches, commit, copy_with_retries, copy_with_small_queue, crash, database, join_customers
-from shop import main, order, polls, serve, stopping, subscribe, transform
+from shop import Writer, batches, cached_customers, commit, copy_with_retries, copy_with_small_queue, crash, database
+from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
 
 
 def commits_before_database():
@@ -289,7 +289,11 @@ def drops_when_queue_is_full():
 
 
 def loads_until_empty_poll():
-    join_customers(timeout=10)
+    join_customers(read_customers(timeout=10))
+
+
+def caches_until_empty_poll():
+    join_customers(cached_customers(timeout=10))
 
 
 def new_group_at_each_start():

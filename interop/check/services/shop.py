@@ -8,6 +8,7 @@ import sqlite3
 import sys
 import threading
 import time
+from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
@@ -134,8 +135,8 @@ def copy_with_small_queue(drops_when_full):
                 print("the partition was revoked:", error, flush=True)
 
 
-def join_customers(timeout):
-    """Reads the table of customers at each start, up to its end or until a poll with this timeout in seconds is empty."""
+def read_customers(timeout):
+    """Returns the region of each customer. Reads the topic up to its end, or until a poll with this timeout in seconds is empty."""
     table, regions, finished = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}), {}, set()
     table.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in range(3)])
     while len(finished) < 3 and (record := table.poll(timeout)) is not None:
@@ -145,6 +146,19 @@ def join_customers(timeout):
         elif record.error().code() == KafkaError._PARTITION_EOF:
             finished.add(record.partition())
     table.close()
+    return regions
+
+
+def cached_customers(timeout):
+    """Like `read_customers`, but reads the topic only at the first start, and then keeps the table in a file."""
+    path = Path(os.environ["MILENA_RUN_DIR"], "customers.json")
+    if not path.exists():
+        path.with_suffix(".new").write_text(json.dumps(read_customers(timeout)))
+        path.with_suffix(".new").rename(path)
+    return json.loads(path.read_text())
+
+
+def join_customers(regions):
     transform(lambda record: [(record.key(), regions.get(order(record)["customer"], "unknown"))])
 
 

@@ -9,8 +9,8 @@ import time
 import uuid
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
-from shop import SETTINGS, Writer, batches, commit, copy_with_retries, copy_with_small_queue, database, join_customers
-from shop import main, order, polls, serve, stopping, subscribe, transform
+from shop import SETTINGS, Writer, batches, cached_customers, commit, copy_with_retries, copy_with_small_queue, database
+from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
 
 
 def commits_each_batch():
@@ -59,7 +59,11 @@ def splits_words():
 
 
 def joins_customers():
-    join_customers(timeout=-1)
+    join_customers(read_customers(timeout=-1))
+
+
+def caches_customers():
+    join_customers(cached_customers(timeout=-1))
 
 
 def waits_when_queue_is_full():

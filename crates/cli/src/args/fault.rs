@@ -102,7 +102,7 @@ impl Fault {
             ),
             Self::StalledReads => (
                 "stalled-reads",
-                "the program is restarted with SIGTERM, and if it reads a topic beside its input, its fetches from there get no response for 32 s",
+                "if the program reads a topic beside its input, its fetches from there get no response for 32 s: at its first start, and after a restart with SIGTERM",
             ),
             Self::SessionExpires => (
                 "session-expires",

@@ -139,17 +139,15 @@ impl Run<'_> {
 
     /// Starts the program, and plays the fault. Returns the reason if the fault met nothing that it could hurt.
     pub(super) async fn play(&self, fault: Fault, run: &mut FinishedRun) -> anyhow::Result<Option<String>> {
-        if fault != Fault::Cluster(Scenario::DeadBootstrapHost) {
+        // These two faults disturb the first start.
+        if !matches!(fault, Fault::Cluster(Scenario::DeadBootstrapHost) | Fault::StalledReads) {
             self.warm_up().await?;
         }
         let is_played = match fault {
             Fault::Cluster(scenario) => return self.play_scenario(scenario).await,
             Fault::RefusedWrites => self.refuse_writes().await?,
             Fault::StalledWrites => self.stall_writes().await?,
-            Fault::StalledReads => {
-                run.facts.held_topics = self.stall_reads().await?;
-                true
-            }
+            Fault::StalledReads => self.stall_reads(&mut run.facts.held_topics).await?,
             Fault::SessionExpires => self.expire_session().await?,
             Fault::Crash(_) | Fault::Deploy => {
                 self.stop_repeatedly(fault, &mut run.stops).await?;
@@ -291,40 +289,66 @@ impl Run<'_> {
         Ok(is_played)
     }
 
-    /// Restarts the program once for each topic that it reads beside its input, and holds its first fetches from that topic.
+    /// Holds the program's first fetches from the topics that it reads beside its input: from all preloaded ones at its first start, and
+    /// then from one topic at each restart.
     ///
     /// Such a topic holds a lookup table, or the state that the program restores. Suppose that it reads that topic until a `poll(3)` is
     /// empty. Behind a slow broker it then begins with an empty table, and writes wrong results without any error.
-    ///
-    /// Returns the topics whose fetches were held.
-    async fn stall_reads(&self) -> anyhow::Result<Vec<String>> {
+    async fn stall_reads(&self, held_topics: &mut BTreeSet<String>) -> anyhow::Result<bool> {
+        let preloaded: Vec<_> = self.setup.args.preloads.iter().map(|(topic, _)| topic).collect();
+        let mut is_played =
+            preloaded.is_empty() || self.start_with_held_fetches(&preloaded, held_topics).await?;
+        self.warm_up().await?;
         // Only a restart shows all topics, because a changelog may not even exist at the first start.
         self.release_burst(BURST_SHARE);
         sleep(self.plan.profile.result_pause).await;
         self.stop_after_commit().await?;
-        self.restart().await;
+        // A program without a feed may have no work left. Any other one has shown its topics only when it is at work again.
+        is_played &= self.restart().await || self.input.feed().is_none();
         let mut topics: BTreeSet<_> =
             self.cluster.traffic().rereads.into_keys().map(|(topic, _)| topic).collect();
         if let [(only_input, _)] = &self.setup.args.feeds[..] {
             topics.remove(only_input);
         }
-        let mut held_topics = Vec::new();
-        for topic in topics {
+        for topic in &topics {
             self.stop_after_commit().await?;
-            let fetches = Intercept::on(ApiKey::Fetch).topic(&topic);
-            let held = self.cluster.intercept(fetches, InterceptAction::delay(LONG_HOLD))?;
-            self.supervisor.start();
-            let start_timeout = self.plan.profile.startup_time + self.plan.request_timeout;
-            if wait_until(start_timeout, || is_hit(&held)).await {
-                self.release_burst(BURST_SHARE);
-                wait_until(LONG_HOLD, || self.is_done()).await;
-                held_topics.push(topic);
-            }
-            drop(held);
-            // Waits until the program is at work, or the next SIGTERM would hit it while it is still loading.
-            self.restart().await;
+            is_played &= self.start_with_held_fetches(&[topic], held_topics).await?;
         }
-        Ok(held_topics)
+        Ok(is_played)
+    }
+
+    /// Starts the program, holds its fetches from `topics`, and adds those that it has fetched from to `held_topics`.
+    ///
+    /// A program need not read such a topic at each start, because it may keep its table on disk. But only a program that is at work has
+    /// shown that it does without the topic. Returns false if it has neither fetched nor begun to work.
+    async fn start_with_held_fetches(
+        &self,
+        topics: &[&String],
+        held_topics: &mut BTreeSet<String>,
+    ) -> anyhow::Result<bool> {
+        let mut guards = Vec::new();
+        for topic in topics {
+            let fetches = Intercept::on(ApiKey::Fetch).topic(*topic);
+            guards.push(self.cluster.intercept(fetches, InterceptAction::delay(LONG_HOLD))?);
+        }
+        let has_fetched = || guards.iter().any(is_hit);
+        let has_started = tokio::select! {
+            biased;
+            is_working = self.restart() => is_working,
+            true = wait_until(self.setup.args.timeout, has_fetched) => true,
+        };
+        if wait_until(self.plan.request_timeout, has_fetched).await {
+            wait_until(LONG_HOLD, || self.is_done()).await;
+        }
+        let is_played = has_started || has_fetched();
+        for (topic, guard) in topics.iter().zip(guards) {
+            if is_hit(&guard) {
+                held_topics.insert((*topic).clone());
+            }
+        }
+        // Waits until the program is at work, or the next SIGTERM would hit it while it is still loading.
+        self.restart().await;
+        Ok(is_played)
     }
 
     /// Gives the program the time for one more commit, and stops it with SIGTERM.

@@ -1,5 +1,6 @@
 //! [`judge`]: from the facts of a run to its verdict, with the sentences of the report.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use milena_broker::report::{Finding, FindingKind, Timeline};
@@ -67,7 +68,7 @@ pub(crate) struct RunFacts {
     /// The reason, if the fault met no request that it could hurt.
     pub(crate) not_played: Option<String>,
     /// The topics whose fetches `stalled-reads` has held.
-    pub(crate) held_topics: Vec<String>,
+    pub(crate) held_topics: BTreeSet<String>,
     pub(crate) ending: Ending,
     /// The state at the end of the run.
     pub(crate) last: Sample,
@@ -140,11 +141,14 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         judgement.facts.push("However, the program tried to commit a transaction that the check had aborted when the program ended. The check cannot judge a program that resumes its transactions.".to_owned());
         (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
     }
-    if run.fault == Some(Fault::StalledReads) {
-        judgement.facts.push(match &run.held_topics[..] {
-            [] => "The program read no topic beside its input, so it was only restarted.".to_owned(),
-            topics => format!("The fetches from these topics were held: {}.", topics.join(", ")),
-        });
+    if !run.held_topics.is_empty() {
+        let topics: Vec<_> = run.held_topics.iter().map(String::as_str).collect();
+        judgement.facts.push(format!("The fetches from these topics were held: {}.", topics.join(", ")));
+    } else if run.fault == Some(Fault::StalledReads) && run.not_played.is_none() {
+        judgement.facts.push(
+            "The program began its work without a fetch from another topic, so it was only restarted."
+                .to_owned(),
+        );
     }
     if let Some(reason) = &run.not_played {
         judgement
