@@ -211,6 +211,20 @@ impl PartitionSequence {
         }
     }
 
+    /// Ends the sequence because the client has changed its cluster. Call it only if no batch is in flight (behaviour metadata_62).
+    ///
+    /// A producer id means something only in the cluster that has assigned it. Suppose that we had the id 0, and that the new cluster has
+    /// given 0 to another producer, which has written the sequence number 0. If our sequence went on, as it does for a topic that is
+    /// addressed by its name, the leader would acknowledge our batch as a duplicate without writing it.
+    pub(crate) fn change_cluster(&mut self, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
+        *self = Self::default();
+        for batch in waiting {
+            batch.apply(BatchEvent::TopicReplaced, policy);
+            batch.sequence = None;
+            batch.former_sequences.clear();
+        }
+    }
+
     /// Remembers the sequence of a former topic. If the metadata was only outdated and returns to that topic, the waiting batches must use
     /// their old sequence numbers, because they may already be written there.
     fn save_former_sequence(

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ProducerTurn, Sender, expire_partition, take_out_of_request};
+use super::{InFlightProduce, ProducerTurn, Sender, expire_partition, take_out_of_request};
 use crate::cluster::Cluster;
 use crate::config::Acks;
 use crate::metadata::RefreshReason;
-use crate::network::{ConnectionState, NetworkClient, NodeId};
+use crate::network::{ConnectionState, NetworkClient, NodeId, RequestToken};
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::partition_queue::PartitionQueue;
 use crate::producer::partition_state::{PartitionState, Partitions};
-use crate::producer::produce_attempt::AttemptResult;
+use crate::producer::policy::Guarantee;
+use crate::producer::produce_attempt::{AttemptContext, AttemptResult};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::producer_state::ProducerState;
 use crate::producer::{BuiltInPartitioner, PartitionLoad, ProduceError};
@@ -93,6 +94,7 @@ impl Routes {
 impl Sender {
     /// Finds the leaders of partitions that have become active, or of all active partitions if the metadata has changed (behaviour field_12).
     pub(super) fn route(&mut self, turn: &mut ProducerTurn<'_>) {
+        self.end_sequences_of_former_cluster(turn);
         let metadata = &turn.client.metadata;
         let changed =
             self.routes.cluster.as_ref().is_none_or(|routed| !Arc::ptr_eq(routed, metadata.cluster()));
@@ -130,6 +132,31 @@ impl Sender {
         // Do not request again while a refresh is pending: the response to the first request would then be treated as outdated.
         if !metadata.update_requested() {
             metadata.request_update(RefreshReason::UnknownLeader);
+        }
+    }
+
+    /// If the client has changed its cluster since the routes were computed, makes all batches wait for the new producer id. A
+    /// transactional producer has no new id, because only its coordinator could give it one.
+    fn end_sequences_of_former_cluster(&mut self, turn: &mut ProducerTurn<'_>) {
+        let Some(former) = self.routes.cluster.as_ref().and_then(|cluster| cluster.expected_id()) else {
+            return;
+        };
+        let policy = self.settings.policy;
+        if turn.client.metadata.cluster().expected_id() == Some(former)
+            || policy.guarantee != Guarantee::Idempotent
+        {
+            return;
+        }
+        let mut context = self.settings.attempt_context(&self.accumulator, turn);
+        for partition in self.partitions.iter_mut() {
+            take_back(
+                partition,
+                &mut self.in_flight,
+                "the cluster was replaced",
+                self.settings.request_timeout,
+                &mut context,
+            );
+            partition.sequence.change_cluster(&mut partition.waiting, policy);
         }
     }
 
@@ -208,8 +235,6 @@ impl Sender {
             return;
         }
         let mut context = self.settings.attempt_context(&self.accumulator, turn);
-        let cause = "the partition has a new leader".into();
-        let result = AttemptResult::NoResponse { cause, is_request_oversized: false };
         let (mut partitions, mut batches) = (0, 0);
         work::count(self.active.len());
         for id in &self.active {
@@ -218,13 +243,14 @@ impl Sender {
                 continue;
             }
             partitions += 1;
-            while let Some(mut sent) = partition.in_flight.pop_front() {
-                work::count(1);
-                batches += 1;
-                take_out_of_request(&mut self.in_flight, sent.token);
-                sent.batch.early_attempts.begin(context.now + self.settings.request_timeout);
-                partition.end_attempt(sent, &result, &mut context);
-            }
+            batches += partition.in_flight.len();
+            take_back(
+                partition,
+                &mut self.in_flight,
+                "the partition has a new leader",
+                self.settings.request_timeout,
+                &mut context,
+            );
         }
         if batches > 0 {
             tracing::debug!(
@@ -248,6 +274,23 @@ impl Sender {
         if !network.ready(node, now) {
             self.wake_at = self.wake_at.min(network.poll_delay(node, now));
         }
+    }
+}
+
+/// Ends the attempts of all batches in flight, as if they had no response. Their real responses are then ignored.
+fn take_back(
+    partition: &mut PartitionState,
+    requests: &mut BTreeMap<RequestToken, InFlightProduce>,
+    cause: &str,
+    request_timeout: Duration,
+    context: &mut AttemptContext<'_>,
+) {
+    let result = AttemptResult::NoResponse { cause: cause.into(), is_request_oversized: false };
+    while let Some(mut sent) = partition.in_flight.pop_front() {
+        work::count(1);
+        take_out_of_request(requests, sent.token);
+        sent.batch.early_attempts.begin(context.now + request_timeout);
+        partition.end_attempt(sent, &result, context);
     }
 }
 

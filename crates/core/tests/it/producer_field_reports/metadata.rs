@@ -189,6 +189,45 @@ fn metadata_62_wiped_cluster_is_used_with_a_new_producer_id() {
     assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 2);
 }
 
+/// Without topic ids in the requests, the sequence of a recreated topic goes on. That of a former cluster must not.
+#[test]
+fn metadata_62_no_batch_has_the_producer_id_of_the_former_cluster() {
+    for (produce, metadata) in [(13, 13), (12, 13), (12, 9)] {
+        for batches_in_doubt in 0..3 {
+            let case = format!("Produce {produce}, Metadata {metadata}, {batches_in_doubt} batches in doubt");
+            let mut test = Test::new(with_three_addresses(), 3, &[1]);
+            for broker in 1..=3 {
+                let versions = &mut test.harness.peer.broker(broker).max_versions;
+                versions.extend([(ApiKey::Produce as i16, produce), (ApiKey::Metadata as i16, metadata)]);
+            }
+            test.warm_up(1);
+            let former_id = test.logs.borrow().next_producer;
+            let mut deliveries = Vec::new();
+            for _ in 0..batches_in_doubt {
+                test.fault(Fault::Swallow);
+                deliveries.push(test.send_now(0, "old"));
+            }
+            test.harness.advance(ms(50));
+            set_reach(&mut test, &[1, 2, 3], Reach::Refuses);
+            test.harness.advance(secs(5));
+            let before = test.produced().len();
+            test.logs.borrow_mut().faults.clear();
+            test.harness.peer.cluster.id = Some("new".to_owned());
+            test.harness.peer.cluster.create("t", &[1]);
+            set_reach(&mut test, &[1, 2, 3], Reach::Accepts);
+            test.harness.advance(secs(2));
+            deliveries.push(test.send(0, "new"));
+            for outcome in test.outcomes(deliveries) {
+                outcome.expect(&case);
+            }
+            for batch in &test.produced()[before..] {
+                assert_ne!(batch.header.producer_id, former_id, "{case}");
+            }
+            assert_eq!(test.values(0), [vec!["old"; batches_in_doubt], vec!["new"]].concat(), "{case}");
+        }
+    }
+}
+
 /// The cluster is replaced between the producer id and the first metadata.
 #[test]
 fn metadata_70_producer_id_of_an_unknown_cluster_is_not_used() {

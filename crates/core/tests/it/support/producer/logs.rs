@@ -129,7 +129,7 @@ pub struct Logs {
     pub throttle: Duration,
     /// Whether responses contain the partitions in another order than the request, as with Kafka's brokers.
     pub reversed: bool,
-    next_producer: i64,
+    pub next_producer: i64,
     requests: usize,
 }
 
