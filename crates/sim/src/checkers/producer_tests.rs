@@ -113,6 +113,22 @@ fn commit_after_failover(history: &mut History, seconds: u64) {
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).advances[0].1 = secs(seconds);
 }
 
+/// The records were in flight to the dead broker, behind a batch that got this code. The new leader has then reported a gap.
+fn commit_after_gap(history: &mut History, seconds: u64, code: ErrorCode) {
+    commit_after_failover(history, seconds);
+    let attempt = |base, code: Option<ErrorCode>| ProduceAttempt {
+        sequence: (0, base),
+        response: code.map(|code| (secs(4), code)),
+        ..ProduceAttempt::default()
+    };
+    for sent in history.sent.values_mut() {
+        sent.attempts
+            .splice(..0, [attempt(1, None), attempt(1, Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER))]);
+    }
+    let earlier = Sent { attempts: vec![attempt(0, Some(code))], ..Sent::default() };
+    history.sent.insert(RecordId { producer: 0, number: 3 }, earlier);
+}
+
 #[test]
 fn checkers_of_producers_find_exactly_the_error() {
     type Case = (&'static [u64], fn(&mut History), &'static str);
@@ -196,6 +212,9 @@ fn checkers_of_producers_find_exactly_the_error() {
         (ALL, |history| machine(history).has_recovered = false, "silent"),
         (ALL, |history| commit_after_failover(history, 6), ""),
         (ALL, |history| commit_after_failover(history, 7), "slow failover"),
+        (ALL, |history| commit_after_gap(history, 11, ErrorCode::INVALID_TIMESTAMP), ""),
+        (ALL, |history| commit_after_gap(history, 12, ErrorCode::INVALID_TIMESTAMP), "slow failover"),
+        (ALL, |history| commit_after_gap(history, 7, ErrorCode::NOT_LEADER_OR_FOLLOWER), "slow failover"),
     ];
     for (index, (log, change, expected)) in cases.iter().enumerate() {
         let mut history = history(log);

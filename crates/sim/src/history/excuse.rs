@@ -34,6 +34,8 @@ pub enum Excuse {
     Backlog,
     /// A batch with an unknown result was refused as too large, so it had to be split. A leader cannot say whether it has a piece.
     SplitInDoubt,
+    /// A batch with an unknown result has followed a refused one, so the producer had to confirm the leader that reported the gap.
+    LeaderConfirmation,
     /// The proxy has sent the client an error that no broker would send there.
     InjectedError,
     /// The broker is too old for a request that the client needs.
