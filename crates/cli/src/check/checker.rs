@@ -229,10 +229,12 @@ impl Checker {
         let run = self.run(plan, &mut second).await?;
         self.judge(&run, &mut second);
         if second.judgement.verdict == Failed {
-            outcome
-                .judgement
-                .facts
-                .push("The program also failed when the fault was played again.".to_owned());
+            // The second run may have failed in another way, and a wrong result says more than a hang.
+            self.judge(&run, outcome);
+            outcome.output_tail = second.output_tail;
+            outcome.judgement.facts.push(
+                "This was the second run with this fault. In the first one, the program hung.".to_owned(),
+            );
         } else {
             outcome.judgement.verdict = Undecided;
             outcome.judgement.facts.push("A second run with this fault did not confirm the hang.".to_owned());
