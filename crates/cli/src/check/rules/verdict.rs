@@ -318,7 +318,7 @@ fn advice(run: &RunFacts, part: &SourceDifference) -> &'static str {
             "The program probably accepts a request before its record is durable. Wait for the acknowledgement, check it, and only then respond."
         }
         _ if !run.held_topics.is_empty() => {
-            "The program probably takes an empty poll for the end of a topic, or begins its work before it has loaded its state. Read up to the end offsets of all partitions first."
+            "The program probably takes an empty poll for the end of a topic, begins its work before it has loaded its state, or resumes its table from a committed offset. At each start, read all of its partitions from the beginning up to their end offsets."
         }
         (_, Some(Fault::StalledWrites)) if is_loss && !run.usage.has_transactions => {
             "The program probably drops records when a queue is full, or when a write times out. Wait, pause the consumer, or exit before their input is committed."
