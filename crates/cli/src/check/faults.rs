@@ -41,7 +41,8 @@ const AIMED_PORTIONS: u32 = 6;
 /// Writes are refused for at least this long, so that a program that exits also meets the refusal after its restart.
 const MIN_REFUSAL_TIME: Duration = Duration::from_secs(3);
 /// How often a single write to each topic is refused. That write can be the last one of its batch, which even a careless program checks.
-const SINGLE_REFUSALS: usize = 3;
+/// With three leaders that happens in one round of three, so all rounds miss such a program in about one check of 700.
+const SINGLE_REFUSALS: usize = 6;
 /// The other member of `rebalance` joins and leaves, and a cooperative group needs two rounds for each of these changes.
 const MAX_REVOCATIONS: usize = 4;
 /// Short enough for any session timeout.
@@ -257,7 +258,10 @@ impl Run<'_> {
             let action = InterceptAction::error(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
             let writes = Intercept::on(ApiKey::Produce).topic(topic);
             if round < single_rounds {
-                is_played |= self.hold(writes.times(1), action).await?.is_some();
+                // The other writes are delayed, so that their acknowledgements reach the program after the error.
+                let refusal = self.cluster.intercept(writes.clone().times(1), action)?;
+                let _delay = self.cluster.intercept(writes, InterceptAction::delay(STEP_TIME))?;
+                is_played |= self.provoke(|| is_hit(&refusal)).await;
                 sleep(STEP_TIME).await;
                 continue;
             }

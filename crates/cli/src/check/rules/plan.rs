@@ -122,7 +122,7 @@ impl Profile {
             Fault::Crash(CrashPoint::AfterCommit) => (5, 10, 2 + long_holds),
             Fault::Crash(CrashPoint::BeforeWrite) if !self.usage.commits => (4, 2, 2 + long_holds),
             // A program that exits ends the refusal early.
-            Fault::RefusedWrites => (4, 5, long_holds / 2),
+            Fault::RefusedWrites => (7, 8, long_holds / 2),
             Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
             Fault::StalledWrites => (1, 2, LONG_HOLD.as_secs()),
