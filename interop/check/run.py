@@ -66,6 +66,9 @@ def framework(library, *arguments):
 
 
 COLLECTION = [
+    # The first four take the longest, so they start first.
+    faulty("leaves-a-lock-file", "crash-after-fetch"),
+    faulty("auto-commits-async-work", "crash-after-commit", OBSERVE),
     Service("streams-word-count", EXACTLY_ONCE, "streams", ["word-count", "exactly-once"]),
     Service("streams-exactly-once", EXACTLY_ONCE, "streams", ["exactly-once"]),
     sound("default-timeouts"),
@@ -89,8 +92,6 @@ COLLECTION = [
     sound("writes-dead-letters", [*FEED, "--dead-letter-topic", "dead-letters"]),
     sound("buffers"),
     sound("gateway", DRIVE),
-    faulty("auto-commits-async-work", "crash-after-commit", OBSERVE),
-    faulty("leaves-a-lock-file", "crash-after-fetch"),
     faulty("thread-dies-at-refused-commit", "session-expires"),
     faulty("commits-before-database", "crash-after-commit", OBSERVE),
     faulty("commits-before-overwriting", "crash-after-commit", OBSERVE),
@@ -214,7 +215,8 @@ def check(service, args):
     is_right = code in ([0, 1, 3] if args.task == "frameworks" else [1 if service.fault else 0, 3])
     if args.task == "repeat":
         commands = [run["repeat"] for run in runs if run["verdict"] == "failed"][:1] * 5
-        codes = [run_in(directory / str(number), service, ["sh", "-c", command]) for number, command in enumerate(commands)]
+        with ThreadPoolExecutor(5) as pool:
+            codes = list(pool.map(lambda number: run_in(directory / str(number), service, ["sh", "-c", commands[number]]), range(len(commands))))
         results.append(f"failed again {codes.count(1)} times in 5")
         is_right = codes.count(1) >= 4
     seconds = time.monotonic() - started_at
