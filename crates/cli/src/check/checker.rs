@@ -189,11 +189,12 @@ impl Checker {
         let is_proven_by_brokers =
             run.report.findings.iter().any(|finding| self.setup.guarantee.is_broken_by(finding));
         let without_hang = RunFacts { before_restart: None, ..run.facts.clone() };
-        let is_cured_hang = outcome.judgement.verdict == Failed
-            && run.facts.before_restart.is_some()
-            && !is_proven_by_brokers
+        let is_cured_hang = run.facts.before_restart.is_some()
             && judge(&without_hang, &run.difference, &self.setup.guarantee).verdict != Failed;
-        if is_cured_hang {
+        // After the first failure, the exit code is decided, and a program that cannot start would double the time of each further fault.
+        let is_lasting_hang = !run.facts.last.is_fetched && plan.patience == Patience::Full;
+        if outcome.judgement.verdict == Failed && !is_proven_by_brokers && (is_cured_hang || is_lasting_hang)
+        {
             return self.confirm_hang(&plan, outcome).await;
         }
         let differs =
@@ -223,7 +224,8 @@ impl Checker {
         Ok(())
     }
 
-    /// A hang that a restart cures leaves no wrong result to look at. Its only proof is that the same fault causes it again.
+    /// A program that makes no progress leaves no wrong result to look at, and may only have been starved of CPU time. On an overloaded
+    /// machine, a JVM can need minutes to start. So the only proof of a hang is that the same fault causes it again.
     async fn confirm_hang(&self, plan: &RunPlan, outcome: &mut RunOutcome) -> anyhow::Result<()> {
         let mut second = RunOutcome::default();
         let run = self.run(plan, &mut second).await?;
@@ -241,7 +243,7 @@ impl Checker {
             outcome
                 .judgement
                 .advice
-                .push("It may be a rare race, in the program or in its client library.".to_owned());
+                .push("The machine may have been overloaded. Otherwise it is a rare race, in the program or in its client library.".to_owned());
         }
         Ok(())
     }
