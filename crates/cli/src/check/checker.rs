@@ -162,22 +162,28 @@ impl Checker {
     pub(super) async fn check_fault(&self, fault: Fault) -> anyhow::Result<RunOutcome> {
         let mut outcome = self.new_outcome(Some(fault));
         for _ in 0..self.setup.args.attempts {
-            let mut attempt = self.new_outcome(Some(fault));
-            let checked = self.run_fault(fault, &mut attempt).await;
-            undecided_on_error(checked, &mut attempt.judgement)?;
-            if attempt.judgement.verdict >= outcome.judgement.verdict {
-                outcome = attempt;
-            }
-            if outcome.judgement.verdict == Failed {
-                break;
+            let mut next_round = Some(0);
+            while let Some(first_round) = next_round
+                && outcome.judgement.verdict != Failed
+            {
+                let mut latest = self.new_outcome(Some(fault));
+                let checked = self.run_fault(fault, first_round, &mut latest).await;
+                next_round = undecided_on_error(checked, &mut latest.judgement)?.flatten();
+                outcome.merge(latest);
             }
         }
         self.has_failed.fetch_or(outcome.judgement.verdict == Failed, Ordering::Relaxed);
         Ok(outcome)
     }
 
-    async fn run_fault(&self, fault: Fault, outcome: &mut RunOutcome) -> anyhow::Result<()> {
-        let mut plan = self.plan(RunKind::Fault(fault));
+    /// Returns the round with which the fault must continue in a new run.
+    async fn run_fault(
+        &self,
+        fault: Fault,
+        first_round: usize,
+        outcome: &mut RunOutcome,
+    ) -> anyhow::Result<Option<usize>> {
+        let mut plan = RunPlan { first_round, ..self.plan(RunKind::Fault(fault)) };
         let mut run = self.run(&plan, outcome).await?;
         self.judge(&run, outcome);
         if run.facts.not_played.is_some() && outcome.judgement.verdict != Failed {
@@ -186,24 +192,33 @@ impl Checker {
             run = self.run(&plan, outcome).await?;
             self.judge(&run, outcome);
         }
+        let next_round = run.next_round;
         let is_proven_by_brokers =
             run.report.findings.iter().any(|finding| self.setup.guarantee.is_broken_by(finding));
+        if outcome.judgement.verdict == Failed && !is_proven_by_brokers {
+            self.confirm_failure(&plan, run, outcome).await?;
+        }
+        Ok(next_round)
+    }
+
+    /// Makes a further run if the failure could have another cause than the fault, and corrects the outcome.
+    async fn confirm_failure(
+        &self,
+        plan: &RunPlan,
+        mut run: FinishedRun,
+        outcome: &mut RunOutcome,
+    ) -> anyhow::Result<()> {
         let without_hang = RunFacts { before_restart: None, ..run.facts.clone() };
         let is_cured_hang = run.facts.before_restart.is_some()
             && judge(&without_hang, &run.difference, &self.setup.guarantee).verdict != Failed;
         // After the first failure, the exit code is decided, and a program that cannot start would double the time of each further fault.
         let is_lasting_hang = !run.facts.last.is_fetched && plan.patience == Patience::Full;
-        if outcome.judgement.verdict == Failed && !is_proven_by_brokers && (is_cured_hang || is_lasting_hang)
-        {
-            return self.confirm_hang(&plan, outcome).await;
+        if is_cured_hang || is_lasting_hang {
+            return self.confirm_hang(plan, outcome).await;
         }
         let differs =
             plan.reference.is_some() && run.difference.sources.iter().any(|source| !source.is_empty());
-        if outcome.judgement.verdict != Failed
-            || !differs
-            || is_proven_by_brokers
-            || plan.patience != Patience::Full
-        {
+        if !differs || plan.patience != Patience::Full {
             return Ok(());
         }
 
@@ -260,6 +275,7 @@ impl Checker {
                 Patience::Full
             },
             request_timeout: self.profile.request_timeout(),
+            first_round: 0,
         }
     }
 

@@ -3,6 +3,10 @@
 //! The cluster sees every request. To crash the program at an exact step, it holds back a request or its response, the supervisor kills
 //! the program, and the request is then dropped or stays applied. Everything that happens here can also happen in production, so the
 //! timing decides only whether a mistake is found. It cannot make a sound program fail.
+//!
+//! The crashes, `deploy` and `refused-writes` consist of rounds, and each round looks for another mistake. For example, only one round holds
+//! a write for longer than a `flush(30)`. So no round may be left out. If one meets no request, because the input is used up or the program
+//! is slow to start, the run ends there and is judged. The fault then continues with that round in a new run, which has the whole input again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -38,6 +42,8 @@ const TRIGGER_INTERVAL: Duration = Duration::from_millis(2);
 const STEP_TIME: Duration = Duration::from_millis(300);
 /// A burst that aims at a commit is spread over so many portions, because the time of that commit is only an estimate.
 const AIMED_PORTIONS: u32 = 6;
+/// No client retries a write after this error.
+const REFUSAL: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
 /// Writes are refused for at least this long, so that a program that exits also meets the refusal after its restart.
 const MIN_REFUSAL_TIME: Duration = Duration::from_secs(3);
 /// How often a single write to each topic is refused. That write can be the last one of its batch, which even a careless program checks.
@@ -146,13 +152,17 @@ impl Run<'_> {
         }
         let is_played = match fault {
             Fault::Cluster(scenario) => return self.play_scenario(scenario).await,
-            Fault::RefusedWrites => self.refuse_writes().await?,
             Fault::StalledWrites => self.stall_writes().await?,
             Fault::StalledReads => self.stall_reads(&mut run.facts.held_topics).await?,
             Fault::SessionExpires => self.expire_session().await?,
-            Fault::Crash(_) | Fault::Deploy => {
-                self.stop_repeatedly(fault, &mut run.stops).await?;
-                !run.stops.is_empty()
+            Fault::RefusedWrites | Fault::Crash(_) | Fault::Deploy => {
+                let missed_round = match fault {
+                    Fault::RefusedWrites => self.refuse_writes().await?,
+                    _ => self.stop_repeatedly(fault, &mut run.stops).await?,
+                };
+                // The first round of a run has had the whole input, so continuing with it would not help.
+                run.next_round = missed_round.filter(|round| *round > self.plan.first_round);
+                missed_round != Some(self.plan.first_round)
             }
         };
         Ok((!is_played).then(|| "the program did not send the request that the fault waits for".to_owned()))
@@ -229,25 +239,15 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn refuse_writes(&self) -> anyhow::Result<bool> {
-        let mut is_played = false;
-        let topics = self.output_topics();
-        if self.plan.profile.usage.has_transactions {
-            // A lasting refusal makes most programs exit sooner or later, and the restart rewinds their input. Only if a single transaction
-            // fails does a program show whether it rewinds by itself, or whether its next transaction commits past the aborted records.
-            let action = InterceptAction::error(ErrorCode::TRANSACTION_ABORTABLE);
-            is_played = self.hold(Intercept::on(ApiKey::Produce).times(1), action).await?.is_some();
-            self.release_burst(BURST_SHARE);
-            sleep(self.plan.request_timeout).await;
-        }
-        // Any program notices that all of its writes fail. One that checks only the last write of a batch, or that lets a success overwrite
-        // an error, loses records only if one broker refuses them while the others do not. A transaction would fail as a whole.
-        let single_rounds =
-            if self.plan.profile.usage.has_transactions { 0 } else { SINGLE_REFUSALS * topics.len() };
+    /// Returns the round that has met no write, if there is one.
+    async fn refuse_writes(&self) -> anyhow::Result<Option<usize>> {
+        let (topics, has_transactions) = (self.output_topics(), self.plan.profile.usage.has_transactions);
+        let single_rounds = if has_transactions { 1 } else { SINGLE_REFUSALS * topics.len() };
         let tail_round = single_rounds + topics.len();
         let rounds = tail_round + usize::from(self.tail_lines() > 0);
-        for (round, topic) in topics.iter().copied().cycle().take(rounds).enumerate() {
-            if is_played {
+        for (round, topic) in topics.into_iter().cycle().take(rounds).enumerate().skip(self.plan.first_round)
+        {
+            if round > self.plan.first_round {
                 // The program may have stopped at the previous refusal. First it gets the chance to commit what it has not written.
                 self.stop_after_commit().await?;
                 self.restart().await;
@@ -255,24 +255,48 @@ impl Run<'_> {
             if round == tail_round {
                 self.advance_to_tail().await?;
             }
-            let action = InterceptAction::error(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
             let writes = Intercept::on(ApiKey::Produce).topic(topic);
-            if round < single_rounds {
-                // The other writes are delayed, so that their acknowledgements reach the program after the error.
-                let refusal = self.cluster.intercept(writes.clone().times(1), action)?;
-                let _delay = self.cluster.intercept(writes, InterceptAction::delay(STEP_TIME))?;
-                is_played |= self.provoke(|| is_hit(&refusal)).await;
-                sleep(STEP_TIME).await;
-                continue;
+            let is_played = match (round < single_rounds, has_transactions) {
+                (true, true) => self.refuse_one_transaction().await?,
+                (true, false) => self.refuse_one_write(writes).await?,
+                (false, _) => self.refuse_all_writes(writes).await?,
+            };
+            if !is_played {
+                return Ok(Some(round));
             }
-            let exits = self.supervisor.status().exits;
-            let refusal = self.hold(writes, action).await?;
-            sleep(MIN_REFUSAL_TIME).await;
-            let has_exited = || self.supervisor.status().exits > exits;
-            self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, has_exited).await;
-            is_played |= refusal.is_some();
         }
+        Ok(None)
+    }
+
+    /// A lasting refusal makes most programs exit sooner or later, and the restart rewinds their input. Only if a single transaction
+    /// fails does a program show whether it rewinds by itself, or whether its next transaction commits past the aborted records.
+    async fn refuse_one_transaction(&self) -> anyhow::Result<bool> {
+        let action = InterceptAction::error(ErrorCode::TRANSACTION_ABORTABLE);
+        let is_played = self.hold(Intercept::on(ApiKey::Produce).times(1), action).await?.is_some();
+        self.release_burst(BURST_SHARE);
+        sleep(self.plan.request_timeout).await;
         Ok(is_played)
+    }
+
+    /// Any program notices that all of its writes fail. One that checks only the last write of a batch, or that lets a success overwrite
+    /// an error, loses records only if one broker refuses them while the others do not.
+    async fn refuse_one_write(&self, writes: Intercept) -> anyhow::Result<bool> {
+        let refusal = self.cluster.intercept(writes.clone().times(1), InterceptAction::error(REFUSAL))?;
+        // The other writes are delayed, so that their acknowledgements reach the program after the error.
+        let _delay = self.cluster.intercept(writes, InterceptAction::delay(STEP_TIME))?;
+        let is_played = self.provoke(|| is_hit(&refusal)).await;
+        sleep(STEP_TIME).await;
+        Ok(is_played)
+    }
+
+    async fn refuse_all_writes(&self, writes: Intercept) -> anyhow::Result<bool> {
+        let exits = self.supervisor.status().exits;
+        let Some(_refusal) = self.hold(writes, InterceptAction::error(REFUSAL)).await? else {
+            return Ok(false);
+        };
+        sleep(MIN_REFUSAL_TIME).await;
+        self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, || self.supervisor.status().exits > exits).await;
+        Ok(true)
     }
 
     /// Makes the program retry all writes for a long time, while the rest of its input piles up in its queues.
@@ -379,7 +403,8 @@ impl Run<'_> {
         Ok(delayed.is_some() && expired > 0)
     }
 
-    async fn stop_repeatedly(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<()> {
+    /// Returns the round that has met no request, if there is one.
+    async fn stop_repeatedly(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<Option<usize>> {
         use CrashPoint::{
             AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
         };
@@ -399,7 +424,7 @@ impl Run<'_> {
         let can_lose_work =
             matches!(fault, Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy);
         let has_tail_round = can_lose_work && self.tail_lines() > 0;
-        for round in 0..rounds + usize::from(has_tail_round) {
+        for round in self.plan.first_round..rounds + usize::from(has_tail_round) {
             let is_tail_round = round == rounds;
             if is_tail_round {
                 self.advance_to_tail().await?;
@@ -410,11 +435,10 @@ impl Run<'_> {
             // Each round takes another part of the time that the program needs for a burst.
             let moment = ((round % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
             let trigger = match fault {
-                // Each topic is first held at only one broker. The others then acknowledge later records, which misleads a program that
-                // commits the highest acknowledged offset.
+                // Of each topic, only one write is held at first, which blocks one broker's connection. The other brokers then acknowledge
+                // later records, which misleads a program that commits the highest acknowledged offset.
                 Fault::Crash(AfterCommit) if delays_writes && round < rounds / 2 => {
-                    let Some(leader) = self.cluster.leader(topics[round / 2], 0) else { continue };
-                    self.hold_until_commit(writes(round / 2).broker(leader), STEP_TIME).await?
+                    self.hold_until_commit(writes(round / 2).times(1), STEP_TIME).await?
                 }
                 Fault::Crash(AfterCommit) if delays_writes => {
                     self.hold_until_commit(writes(round / 2), LONG_HOLD).await?
@@ -442,7 +466,9 @@ impl Run<'_> {
                 }
                 _ => self.wait_for_moment(moment).await,
             };
-            let Some(Trigger { held }) = trigger else { continue };
+            let Some(Trigger { held }) = trigger else { return Ok(Some(round)) };
+            // A producer without input can finish before its random moment.
+            let is_running = !self.is_done();
             if fault == Fault::Deploy {
                 self.supervisor.begin_downtime("the program gets SIGTERM");
                 let healing = async {
@@ -462,17 +488,17 @@ impl Run<'_> {
                 drop(held);
             }
             self.supervisor.expire_sessions().await?;
-            stops.push(self.describe_stop(fault).await?);
-            self.release(DOWNTIME_SHARE);
-            if !self.restart().await {
-                break;
+            if is_running {
+                stops.push(self.describe_stop(fault).await?);
             }
+            self.release(DOWNTIME_SHARE);
+            self.restart().await;
             if self.input.feed().is_some() && round + 1 < rounds {
                 // Otherwise every round would hit the first request after a start, with the same redelivered records.
                 sleep(STEP_TIME).await;
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Intercepts requests, and returns as soon as the first one has arrived. `None` if none has.
@@ -488,8 +514,10 @@ impl Run<'_> {
         min_time: Duration,
     ) -> anyhow::Result<Option<Trigger>> {
         let held = self.hold(writes, InterceptAction::lose_request()).await?;
-        sleep(min_time).await;
-        self.wait_for_commit(self.plan.profile.commit_interval.mul_f64(1.5)).await;
+        if held.is_some() {
+            sleep(min_time).await;
+            self.wait_for_commit(self.plan.profile.commit_interval.mul_f64(1.5)).await;
+        }
         Ok(held)
     }
 
@@ -533,7 +561,7 @@ impl Run<'_> {
         };
         // The square favours early moments, because the measured time of a quick program is mostly waiting.
         sleep(self.plan.profile.work_time.mul_f64(burst * share * share)).await;
-        (has_work && !self.is_done()).then_some(Trigger { held: None })
+        has_work.then_some(Trigger { held: None })
     }
 
     async fn wait_for_commit(&self, limit: Duration) {
@@ -541,10 +569,11 @@ impl Run<'_> {
         wait_until(limit, || self.cluster.traffic().requests.commits > before).await;
     }
 
-    /// Releases bursts until `condition` is true. They grow, because some programs act only after a number of records.
+    /// Releases bursts until `condition` is true. They grow, because some programs act only after a number of records. The last one is all
+    /// that remains, because a program may write to a topic for only one of its lines.
     async fn provoke(&self, condition: impl Fn() -> bool) -> bool {
-        for size in [1.0, 4.0] {
-            self.release_burst(BURST_SHARE * size);
+        for share in [BURST_SHARE, 4.0 * BURST_SHARE, 1.0] {
+            self.release_burst(share);
             if self.wait_for_trigger(self.plan.request_timeout / 2, &condition).await {
                 return true;
             }

@@ -98,6 +98,17 @@ impl CheckOutcome {
 }
 
 impl RunOutcome {
+    /// Keeps the worse of two runs with the same fault. A pass counts the stops of all runs, but any other verdict lists only those of
+    /// its own run, because they explain it.
+    pub(super) fn merge(&mut self, mut later: Self) {
+        if later.judgement.verdict >= self.judgement.verdict {
+            if later.judgement.verdict == CheckVerdict::Passed {
+                later.stops.splice(..0, self.stops.drain(..));
+            }
+            *self = later;
+        }
+    }
+
     fn lines(&self) -> Vec<String> {
         let (mut lines, has_passed) = (Vec::new(), self.judgement.verdict == CheckVerdict::Passed);
         if self.judgement.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty()) {

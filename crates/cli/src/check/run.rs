@@ -69,6 +69,8 @@ pub(super) struct RunPlan {
     pub(super) patience: Patience,
     /// How long a fault waits for the request that it needs.
     pub(super) request_timeout: Duration,
+    /// The rounds of the fault before this one were played in earlier runs.
+    pub(super) first_round: usize,
 }
 
 #[derive(Debug, Default)]
@@ -83,6 +85,8 @@ pub(super) struct FinishedRun {
     pub(super) fault_time: Duration,
     /// One sentence for each time that the fault has stopped the program.
     pub(super) stops: Vec<String>,
+    /// The round with which the fault must continue in a new run; `None` if it has ended.
+    pub(super) next_round: Option<usize>,
     pub(super) notes: Vec<String>,
     pub(super) report: Report,
 }

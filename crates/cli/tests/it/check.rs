@@ -188,6 +188,14 @@ fn check_16_program_creates_its_topic_beside_a_dead_host() {
     assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
 }
 
+/// The producer finishes as soon as it is restarted, so the second round of the crash needs a run of its own.
+#[test]
+fn check_16_round_that_meets_no_request_is_played_in_a_new_run() {
+    let script = "seq 100 | \"$0\" -b {bootstrap} produce -t t";
+    let (finished, text) = check(&Sandbox::new(), "--topic t:1 --scenario crash-after-write", script);
+    assert!(finished.status.success() && text.contains("passed (played 2 times)"), "{text}");
+}
+
 #[test]
 fn check_17_program_that_does_not_work_never_passes() {
     let cases = [
