@@ -66,11 +66,13 @@ def framework(library, *arguments):
 
 
 COLLECTION = [
-    # The first four take the longest, so they start first.
+    # The first six take the longest, so they start first.
     faulty("leaves-a-lock-file", "crash-after-fetch"),
     faulty("auto-commits-async-work", "crash-after-commit", OBSERVE),
     Service("streams-word-count", EXACTLY_ONCE, "streams", ["word-count", "exactly-once"]),
     Service("streams-exactly-once", EXACTLY_ONCE, "streams", ["exactly-once"]),
+    sound("writes-rare-alerts"),
+    faulty("gives-up-rare-alerts", "refused-writes"),
     sound("default-timeouts"),
     sound("commits-each-batch"),
     sound("retries-for-ever"),

@@ -8,7 +8,7 @@ import time
 import uuid
 
 from confluent_kafka import KafkaException
-from shop import Writer, batches, cached_customers, commit, copy_with_retries, copy_with_small_queue, crash, database
+from shop import Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, crash, database
 from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
 
 
@@ -110,6 +110,11 @@ def ignores_delivery_errors(settings=None):
         writer.copy(batch)
         writer.producer.flush()
         commit(consumer)
+
+
+def gives_up_rare_alerts():
+    """Retries an alert for 15 s, and then goes on without it. Only the last rounds of `refused-writes` last so long."""
+    copy_and_alert(backoffs=[1, 2, 4, 8])
 
 
 def checks_only_the_last_write():

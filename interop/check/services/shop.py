@@ -89,23 +89,38 @@ def transform(outputs=lambda record: [(record.key(), record.value())], consumer_
         commit(consumer)
 
 
-def copy_with_retries(backoffs):
-    """Writes a failed batch again after each of these pauses in seconds. Commits it when it is written, or when the pauses have run out."""
-    consumer, writer = subscribe(), Writer({"enable.idempotence": False})
+def write_with_retries(writer, records, topic, backoffs):
+    """Writes the records again after each of these pauses in seconds. Returns when they are written, or when the pauses have run out."""
 
-    def is_written(batch):
+    def is_written():
         writer.failed.clear()
         try:
-            writer.copy(batch)
+            for record in records:
+                writer.send(record.key(), record.value(), topic)
         except KafkaException as error:
             writer.failed.append(error)
         writer.producer.flush()
         return not writer.failed
 
+    pauses = iter(backoffs)
+    while not is_written() and (pause := next(pauses, None)):
+        time.sleep(pause)
+
+
+def copy_with_retries(backoffs):
+    consumer, writer = subscribe(), Writer({"enable.idempotence": False})
     for batch in batches(consumer):
-        pauses = iter(backoffs)
-        while not is_written(batch) and (pause := next(pauses, None)):
-            time.sleep(pause)
+        write_with_retries(writer, batch, "invoices", backoffs)
+        commit(consumer)
+
+
+def copy_and_alert(backoffs):
+    """Also writes an alert for two of the 1,000 orders, so a fault that waits for alerts soon uses up its input."""
+    consumer, writer, alerts = subscribe(), Writer(), Writer({"enable.idempotence": False})
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.flush()
+        write_with_retries(alerts, [record for record in batch if order(record)["id"] in [300, 900]], "alerts", backoffs)
         commit(consumer)
 
 

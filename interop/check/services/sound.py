@@ -9,7 +9,7 @@ import time
 import uuid
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
-from shop import SETTINGS, Writer, batches, cached_customers, commit, copy_with_retries, copy_with_small_queue, database
+from shop import SETTINGS, Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, database
 from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
 
 
@@ -68,6 +68,10 @@ def caches_customers():
 
 def waits_when_queue_is_full():
     copy_with_small_queue(drops_when_full=False)
+
+
+def writes_rare_alerts():
+    copy_and_alert(itertools.repeat(1))
 
 
 def writes_avro():
