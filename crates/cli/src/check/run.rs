@@ -274,7 +274,7 @@ impl Run<'_> {
                 bail!("the program exited {MAX_FAILED_STARTS} times before it began to work")
             }
             _ if self.plan.kind != RunKind::Steady => bail!(
-                "the program did not begin to work within --timeout, although it did in its first run. If the machine is overloaded, lower --jobs or raise --timeout"
+                "the program did not begin to work within --timeout, although it did in its first run. If the machine is overloaded, raise --timeout. Otherwise it is a rare race, in the program or in its client library"
             ),
             Input::Drive(_) => {
                 bail!("--drive printed no id. It must print and flush one line for each accepted request")
