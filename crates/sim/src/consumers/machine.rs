@@ -11,6 +11,7 @@ use super::reading::Order;
 use super::settling::unsettled_partitions;
 use super::{member, standalone};
 use crate::faults::blocked;
+use crate::history::{EventId, Step};
 use crate::network::MachineId;
 use crate::note;
 use crate::plan::{ConsumerPlan, SIDE_TOPIC, UsagePattern, ms, secs};
@@ -175,18 +176,31 @@ impl Running {
     /// Stops the program when its group has settled. Returns false if it has ended before.
     async fn close_when_stable(&mut self) -> bool {
         let sim = Arc::clone(&self.program.sim);
-        let mut stable_checks = 0;
+        let (mut stable_checks, mut stable_since) = (0, 0);
         // The member needs some heartbeats to notice that its coordinator has moved.
-        while stable_checks < 8 {
+        while stable_checks < 8 || !self.has_reached_coordinator(stable_since) {
             if !self.runs_for(ms(500)).await {
                 return false;
             }
             let is_stable = sim.phase() == Phase::Draining && unsettled_partitions(&sim).is_none();
-            stable_checks = if is_stable { stable_checks + 1 } else { 0 };
+            (stable_checks, stable_since) =
+                if is_stable { (stable_checks + 1, stable_since) } else { (0, self.program.next_event()) };
         }
         let is_in_group = !self.program.owned().is_empty();
         self.order(if is_in_group { Order::StopWithoutFaults } else { Order::Stop });
         self.process.ended().await;
         true
+    }
+
+    /// Whether a member with partitions has had a heartbeat accepted that it has sent since this event.
+    ///
+    /// A group without new records looks settled even if the member's connection has died with a host. As in Java, the member notices that
+    /// only after `request.timeout.ms`, and until then it can neither commit nor leave.
+    fn has_reached_coordinator(&self, since: EventId) -> bool {
+        let is_idle = self.program.owned().is_empty();
+        let history = self.program.sim.history();
+        let mut own =
+            history.consumers.events[since..].iter().filter(|event| event.consumer == self.program.id);
+        is_idle || own.any(|event| matches!(event.step, Step::Alive(sent) if sent >= since))
     }
 }
