@@ -70,7 +70,14 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
             return Some(format!("not balanced: {partition:?} has the owners {owners:?}"));
         }
         let Some((machine, owned)) = owners.first() else { continue };
-        let Some(end) = end.filter(|end| owned.position == Some(end.offset)) else {
+        // A damaged disk can lose the last records of a log but keep the empty segment after them. As in Kafka, no fetch then reaches the
+        // high watermark before another record is written.
+        let is_read = |end: &Point| {
+            let log = history.archive.logs.get(&(end.topic_id, partition.1));
+            let last_kept = log.filter(|log| !log.losses.is_empty()).map(|log| log.end_offset);
+            owned.position.is_some_and(|position| position == end.offset || Some(position) == last_kept)
+        };
+        let Some(end) = end.filter(is_read) else {
             return Some(format!(
                 "never handled: c{machine} has {owned:?} of {partition:?}, which ends at {end:?}"
             ));
