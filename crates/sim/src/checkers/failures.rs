@@ -20,8 +20,9 @@ use crate::plan::{LEDGER, OUTPUT};
 
 /// The time in which a healthy cluster acknowledges the largest burst.
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
-/// The longest pause between two acknowledgements of a leader that works through a backlog.
-const BUSY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The longest pause between two acknowledgements of a leader that works through a backlog. A write crosses the network four times, to
+/// the leader, to its followers and back, and even without a fault each crossing can have a latency spike of 300 ms.
+const BUSY_PAUSE_MAX: Duration = Duration::from_millis(4 * 300);
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let all_conditions = Conditions::of_all(history);
