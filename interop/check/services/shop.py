@@ -130,11 +130,13 @@ def copy_with_small_queue(drops_when_full):
     producer, uncommitted = Writer({"queue.buffering.max.messages": 500, "linger.ms": 1}).producer, collections.deque()
 
     def send(record, done):
+        # A busy machine can fill the queue for a moment. The faulty service waits that out, so that it loses records only under a fault.
+        gives_up_at = time.monotonic() + 1
         while True:
             try:
                 return producer.produce("invoices", record.value(), record.key(), on_delivery=lambda error, _: crash(error) if error else done.set())
             except BufferError:
-                if drops_when_full:
+                if drops_when_full and time.monotonic() > gives_up_at:
                     return done.set()
                 producer.poll(0.1)
 
