@@ -7,8 +7,9 @@
 //!   says so.
 //! - With `read_committed`, consumers read up to the last stable offset, and get the aborted transactions among the records.
 //!
-//! A fetch waits until `min_bytes` can be read or `max_wait_ms` is over; appends and high watermark changes wake it. The first batch may
-//! exceed `max_bytes` and `partition_max_bytes` (KIP-74).
+//! A fetch waits until `min_bytes` can be read or `max_wait_ms` is over; appends and high watermark changes wake it. As in Kafka's
+//! `DelayedFetch`, it does not wait if it reads from an older segment, because it would then wait once for each segment of its backlog. The
+//! first batch may exceed `max_bytes` and `partition_max_bytes` (KIP-74).
 //!
 //! Also supported: topic ids (from version 13), leader epoch checks (KIP-320), diverging epochs (KIP-595), sessions (KIP-227), the high
 //! watermark in followers' fetches (KIP-1166), and the current leader in the response (KIP-951, from version 16).
@@ -479,7 +480,8 @@ impl FetchParams {
             return refused(requested, code, result);
         }
         match read {
-            Ok(FetchData { records, .. }) => {
+            Ok(FetchData { records, has_later_segment, .. }) => {
+                result.must_respond |= has_later_segment && !records.is_empty();
                 if let Some(follower) = self.follower {
                     if let Err(code) = self.check_follower(partition, requested, follower, is_first_read) {
                         return refused(requested, code, result);

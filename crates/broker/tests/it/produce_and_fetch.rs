@@ -7,8 +7,8 @@ use bytes::Bytes;
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use milena_protocol::messages::fetch_request::FetchPartition;
 use milena_protocol::messages::{
-    ApiVersionsRequest, FetchResponse, InitProducerIdRequest, ListOffsetsPartition, ListOffsetsRequest,
-    ListOffsetsTopic,
+    ApiVersionsRequest, FetchRequest, FetchResponse, InitProducerIdRequest, ListOffsetsPartition,
+    ListOffsetsRequest, ListOffsetsTopic,
 };
 use milena_protocol::records::{BatchBuilder, Compression, RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode};
@@ -323,6 +323,23 @@ async fn fetch_waits_for_min_bytes() {
     let (_, response) =
         client.receive::<milena_protocol::messages::FetchResponse>(milena_protocol::ApiKey::Fetch, 12).await;
     assert_eq!(values(response.responses[0].partitions[0].records.clone().unwrap()).len(), 2);
+}
+
+#[tokio::test]
+async fn fetch_from_an_older_segment_does_not_wait_for_min_bytes() {
+    let (_dir, _broker, mut client) = broker_with_topic(&[("segment.bytes", "1048576")]).await;
+    let half_a_segment = "x".repeat(600_000);
+    for _ in 0..2 {
+        assert_eq!(client.produce("t", 1, batch(&[&half_a_segment])).await.error_code, ErrorCode::NONE);
+    }
+    let request = FetchRequest { min_bytes: i32::MAX, ..fetch_request("t", 1, 0, 3_600_000) };
+    let response = tokio::time::timeout(SOON, client.call(12, &request)).await.unwrap();
+    assert_eq!(values(response.responses[0].partitions[0].records.clone().unwrap()).len(), 1);
+
+    // In the last segment, more records can still arrive.
+    let started = std::time::Instant::now();
+    client.call(12, &FetchRequest { min_bytes: i32::MAX, ..fetch_request("t", 1, 1, 50) }).await;
+    assert!(started.elapsed() >= Duration::from_millis(50));
 }
 
 #[tokio::test]

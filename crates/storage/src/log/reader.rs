@@ -39,10 +39,8 @@ pub struct FetchData {
     pub first_offset: i64,
     /// Offset after the last batch. The requested offset if there is no batch.
     pub next_offset: i64,
-    /// Base offset of the segment with the batches.
-    pub segment_base_offset: i64,
-    /// Position of the batches in the segment's file.
-    pub relative_position: u64,
+    /// Whether a later segment begins below the upper bound. A read never leaves its segment, so waiting would not make this one larger.
+    pub has_later_segment: bool,
     /// The log start offset at the time of the read.
     pub log_start_offset: i64,
     /// The log end offset at the time of the read.
@@ -225,8 +223,7 @@ impl LogView {
             first_batch_bytes: 0,
             first_offset: start_offset,
             next_offset: start_offset,
-            segment_base_offset: start_offset,
-            relative_position: 0,
+            has_later_segment: false,
             log_start_offset: start,
             log_end_offset: end,
         };
@@ -237,14 +234,14 @@ impl LogView {
         // In a compacted log, this segment may end before the requested offset.
         let first =
             segments.partition_point(|segment| segment.base_offset() <= start_offset).saturating_sub(1);
-        for segment in segments.get(first..).unwrap_or_default() {
+        for (index, segment) in segments.iter().enumerate().skip(first) {
             if let Some(found) = segment.read(start_offset, max_bytes, bound, min_one_message)? {
                 data.first_offset = found.first_offset;
                 data.next_offset = found.next_offset;
                 data.records = found.records;
                 data.first_batch_bytes = found.first_size;
-                data.segment_base_offset = segment.base_offset();
-                data.relative_position = found.position;
+                data.has_later_segment =
+                    segments.get(index + 1).is_some_and(|next| next.base_offset() < bound);
                 break;
             }
         }

@@ -270,7 +270,6 @@ impl LogSegment {
             first_size,
             first_offset: first.header.base_offset,
             next_offset: next_offset.unwrap_or(first.header.base_offset),
-            position: first.position,
         }))
     }
 
@@ -423,7 +422,6 @@ pub(crate) struct SegmentData {
     pub(crate) first_size: usize,
     pub(crate) first_offset: i64,
     pub(crate) next_offset: i64,
-    pub(crate) position: u64,
 }
 
 impl SegmentProgress {
