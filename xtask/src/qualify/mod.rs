@@ -191,6 +191,8 @@ impl Qualification {
         let mut command = Command::new("bash");
         command.args(["-euo", "pipefail", "-c", script]).current_dir(&self.root).stdin(Stdio::null());
         command.env("MILENA", self.root.join("target/release/milena")).env_remove("CARGO_TARGET_DIR");
+        // The page quotes the last line of the output, which must be the error and not the end of its backtrace.
+        command.env("RUST_LIB_BACKTRACE", "0");
         command
     }
 
