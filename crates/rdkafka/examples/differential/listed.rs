@@ -91,7 +91,10 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         explains: |mismatch| {
             let is_refused = mismatch.theirs.starts_with("UnknownMemberId")
                 || mismatch.theirs.is_empty() && mismatch.group_offsets().is_some();
-            is_refused && mismatch.follows_assignment_after_leaving()
+            // These commits are asynchronous, so their refusal shows only in the offset that is looked up.
+            let finds_own_commit = (mismatch.line().split_once(" commit repeatedly "))
+                .is_some_and(|(_, offset)| mismatch.ours == format!("[{offset}]"));
+            (is_refused || finds_own_commit) && mismatch.follows_assignment_after_leaving()
         },
     },
     ListedDifference {
