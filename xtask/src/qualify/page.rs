@@ -77,7 +77,9 @@ fn write_attempt(page: &mut String, step: &Step, number: usize, attempt: &Attemp
     for result in &attempt.results {
         if result.outcome != Outcome::Passed || !matches!(step.parts, Parts::Seeds { .. }) {
             let name = if result.name.is_empty() { step.name } else { &result.name };
-            writeln!(page, "- {name} {}: `{}`", result.outcome, result.summary.replace('`', "'"))?;
+            // Maven resets the terminal's colours even if its output is a file.
+            let summary = result.summary.replace("\x1b[0m", "").replace('`', "'");
+            writeln!(page, "- {name} {}: `{summary}`", result.outcome)?;
         }
     }
     Ok(())
