@@ -92,6 +92,16 @@ fn missing_tombstone_counts_as_lost_if_its_key_is_still_there() {
 }
 
 #[test]
+fn late_commit_is_lost_if_a_newer_leader_has_written_up_to_its_offset() {
+    for (last_epoch, lost) in [(0, 0), (1, 1)] {
+        let mut log = ArchivedLog { late_commits: vec![batch(1, 0)], ..ArchivedLog::default() };
+        log.push(batch(0, last_epoch), Duration::ZERO);
+        log.resolve_late_commits(secs(1));
+        assert_eq!((log.losses.len(), log.batches.len()), (lost, 2 - lost));
+    }
+}
+
+#[test]
 fn checker_finds_early_retention() {
     let removal =
         Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100, is_damage: false };

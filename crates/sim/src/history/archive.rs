@@ -236,11 +236,20 @@ impl ArchivedLog {
         missing
     }
 
+    /// Whether a late commit can be the next batch of this log.
+    ///
+    /// The offset alone does not prove that. After a loss, the new leader's log can grow to exactly the offset at which the former leader
+    /// has committed. But the leader epochs within a log never decrease.
+    fn is_continued_by(&self, late: &RecordBatch) -> bool {
+        let epoch = |batch: &RecordBatch| batch.header().partition_leader_epoch;
+        late.header().base_offset == self.end_offset
+            && self.batches.last().is_none_or(|last| epoch(last) <= epoch(late))
+    }
+
     /// Adds the late commits below the start of the present leader's log. That leader can no longer confirm them.
     pub fn adopt_late_commits(&mut self, start_offset: i64, at: Duration) {
         while self.end_offset < start_offset
-            && let Some(index) =
-                self.late_commits.iter().position(|batch| batch.header().base_offset == self.end_offset)
+            && let Some(index) = self.late_commits.iter().position(|batch| self.is_continued_by(batch))
         {
             let batch = self.late_commits.remove(index);
             self.push(batch, at);
@@ -253,7 +262,7 @@ impl ArchivedLog {
         for batch in std::mem::take(&mut self.late_commits) {
             match self.batch_at(batch.header().base_offset) {
                 Some(archived) if is_same(archived, &batch) => {}
-                None if batch.header().base_offset == self.end_offset => self.push(batch, at),
+                None if self.is_continued_by(&batch) => self.push(batch, at),
                 _ => lost.push(batch),
             }
         }
