@@ -3,7 +3,7 @@
 
     interop/suites.py target/release/milena kafka-python
     interop/suites.py target/release/milena franz-go           # needs Go
-    interop/suites.py target/release/milena librdkafka         # needs npm, make, compilers for C and C++, Java and Maven
+    interop/suites.py target/release/milena librdkafka         # needs npm, make, compilers for C and C++, zstd's headers, Java and Maven
     interop/suites.py target/release/milena librdkafka 0113    # only the tests whose names contain this text
 
 docs/dev/test-suites.md explains the settings, and has the steps for the suites that are run by hand.
@@ -116,7 +116,7 @@ def librdkafka(milena, selection):
     folder = install(
         "librdkafka-2.16.0",
         """tar --strip-components=3 -xf "$(npm pack --silent @confluentinc/kafka-javascript@1.11.1)" package/deps/librdkafka
-        ./configure --disable-optimization --disable-debug-symbols
+        ./configure --enable-zstd --disable-optimization --disable-debug-symbols
         make -j2 libs
         make -j2 -C tests test-runner
         mvn -q -B -f "$REPOSITORY/interop/pom.xml" -Dkafka.version=4.4.0 dependency:copy-dependencies -DoutputDirectory="$PWD/jars"
@@ -131,11 +131,12 @@ def librdkafka(milena, selection):
     tests = [test for test in tests if selection in test]
     with ThreadPoolExecutor(12) as pool:
         results = list(pool.map(lambda test: run_librdkafka_test(milena, folder, test), tests))
+    print(results.count("FAILED AS ON KAFKA"), "failed as on Kafka", end=", ")
     return report(results.count("PASSED"), results.count("SKIPPED"), [test for test, result in zip(tests, results) if result == "FAILED"])
 
 
 def run_librdkafka_test(milena, folder, test):
-    """Runs one file with one group protocol on a cluster of its own. Returns PASSED, SKIPPED or FAILED."""
+    """Runs one file with one group protocol on a cluster of its own. Returns PASSED, SKIPPED, FAILED or FAILED AS ON KAFKA."""
     number, protocol = test.split("-")
     is_quick = protocol == "classic" and int(number) not in NOT_QUICK | SHARE_GROUPS
     configuration, log = folder / f"logs/{test}.conf", folder / f"logs/{test}.log"
@@ -146,10 +147,19 @@ def run_librdkafka_test(milena, folder, test):
         variables |= {"TESTS": number, "TEST_CONSUMER_GROUP_PROTOCOL": protocol, "LD_LIBRARY_PATH": "../src:../src-cpp"}
         command = ["./test-runner", "-L", "-p1", *(["-Q"] if is_quick else [])]
         code = subprocess.run(command, cwd=folder / "tests", env=os.environ | variables, stdout=output, stderr=output).returncode
-    row = re.search(rf"\|[^|\n]* {number}_\w+ *\| +(PASSED|SKIPPED) ", log.read_text(errors="replace"))
+    text = log.read_text(errors="replace")
+    row = re.search(rf"\|[^|\n]* {number}_\w+ *\| +(PASSED|SKIPPED) ", text)
     result = row[1] if row and code == 0 else "FAILED"
+    if fails_as_on_kafka(text):
+        result = "FAILED AS ON KAFKA"
     print(test, result, log if result == "FAILED" else "", flush=True)
     return result
+
+
+def fails_as_on_kafka(log):
+    """Whether the only failure is a race in librdkafka's test 0045, in which it sends a join that Kafka refuses too (docs/compatibility.md)."""
+    failed = set(re.findall(r'### Test "(?:\w+ \()?([\w<>]+)', log)) - {"<MAIN>"}
+    return failed == {"do_test_subscribe_many_updates"} and "ConsumerGroupHeartbeat fatal error: Broker: Invalid request" in log
 
 
 def main():
