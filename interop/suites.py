@@ -148,8 +148,9 @@ def run_librdkafka_test(milena, folder, test):
         command = ["./test-runner", "-L", "-p1", *(["-Q"] if is_quick else [])]
         code = subprocess.run(command, cwd=folder / "tests", env=os.environ | variables, stdout=output, stderr=output).returncode
     text = log.read_text(errors="replace")
-    row = re.search(rf"\|[^|\n]* {number}_\w+ *\| +(PASSED|SKIPPED) ", text)
-    result = row[1] if row and code == 0 else "FAILED"
+    # A file can have several tests, of which those without a broker are skipped.
+    rows = re.findall(rf"\|[^|\n]* {number}_\w+ *\| +(PASSED|SKIPPED) ", text)
+    result = "FAILED" if code != 0 or not rows else "PASSED" if "PASSED" in rows else "SKIPPED"
     if fails_as_on_kafka(text):
         result = "FAILED AS ON KAFKA"
     print(test, result, log if result == "FAILED" else "", flush=True)
