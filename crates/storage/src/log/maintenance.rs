@@ -64,8 +64,8 @@ impl DetachedSegment {
 impl Log {
     /// Removes the batch that contains `offset` and everything after it, as a follower must if the leader's log differs.
     ///
-    /// The log then ends where that batch began. A failure poisons the log. Write a checkpoint of the recovery point afterwards: the old
-    /// one may lie after the new end.
+    /// The log then ends with the last batch that remains. A failure poisons the log. Write a checkpoint of the recovery point afterwards:
+    /// the old one may lie after the new end.
     ///
     /// # Errors
     /// Storage errors.
@@ -80,8 +80,27 @@ impl Log {
         if segments.first().is_none_or(|first| offset <= first.base_offset()) {
             return self.truncate_fully_and_start_at(offset.max(0), now_ms);
         }
-        let result = self.truncate_segments(&segments, offset);
+        let result =
+            self.truncate_segments(&segments, offset).and_then(|()| self.remove_trailing_gap(now_ms));
         self.poison_on_error(result)
+    }
+
+    /// Makes the log end with its last batch, or at its start offset if it has none (behaviour log_38).
+    ///
+    /// Suppose that disk damage has emptied the segment with the offsets 566 to 572, and that the active segment at 573 is still empty. The
+    /// log would end at 573, but a follower that fetches from 566 would get no batch. It could never reach the start of the leader's epoch,
+    /// and so never join the ISR. Below `min.insync.replicas`, the leader would also refuse the write that could close the gap.
+    pub(super) fn remove_trailing_gap(&mut self, now_ms: i64) -> Result<()> {
+        let (segments, start) = (self.shared.segments(), self.log_start_offset());
+        let last = segments.iter().rfind(|segment| segment.size() > 0);
+        let end = last.map_or(start, |last| last.next_offset().max(start));
+        if end >= self.log_end_offset() {
+            Ok(())
+        } else if end == start {
+            self.restart_at(start, now_ms)
+        } else {
+            self.truncate_segments(&segments, end)
+        }
     }
 
     fn truncate_segments(&mut self, segments: &[Arc<LogSegment>], offset: i64) -> Result<()> {

@@ -132,6 +132,7 @@ impl Log {
                 segment.txn_index.load(&*log.fs)?;
             }
         }
+        log.remove_trailing_gap(now_ms)?;
         Ok(log)
     }
 

@@ -156,6 +156,51 @@ fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
     }
 }
 
+/// Tries every combination of intact, emptied, cut and deleted segments, and then every truncation. `read_all` fails unless the batches lead
+/// to the log end offset, as they must for a follower.
+#[test]
+fn log_38_log_never_ends_in_a_gap() {
+    const DAMAGES: [Option<u64>; 3] = [Some(0), Some(55), None];
+    for (config, start) in [(small_segments(200), 0), (small_segments(200), 4), (compacted(), 0)] {
+        for (combination, clean_shutdown) in (0..64).flat_map(|number| [(number, false), (number, true)]) {
+            let fs = disk();
+            let mut log = open(&fs, options(config.clone()));
+            fill(&mut log, 3);
+            log.flush(i64::MAX).unwrap();
+            assert_eq!(log.segment_base_offsets(), [0, 3, 6]);
+            drop(log);
+            for number in 0..3 {
+                let segment = log_file(3 * number, "log");
+                match DAMAGES.get((combination >> (2 * number)) & 3) {
+                    Some(Some(len)) => {
+                        fs.open(&segment, OpenMode::ReadWrite).unwrap().truncate(*len).unwrap();
+                    }
+                    Some(None) => fs.remove_file(&segment).unwrap(),
+                    None => {}
+                }
+            }
+            let mut options = options(config.clone());
+            (options.recovery_point, options.log_start_offset, options.clean_shutdown) =
+                (9, start, clean_shutdown);
+            let mut log = open(&fs, options);
+            let mut records = read_all(&log, 100);
+            let is_intact = |offset: i64| (combination >> (2 * (offset / 3))) & 3 == 3;
+            let offsets: Vec<_> = records.iter().map(|(offset, _)| *offset).collect();
+            assert_eq!(
+                offsets,
+                Vec::from_iter((start..9).filter(|offset| is_intact(*offset))),
+                "{combination}"
+            );
+            assert!(log.log_start_offset() >= start, "{combination}");
+            for offset in [6, 3] {
+                log.truncate_to(offset, NOW).unwrap();
+                records.retain(|(kept, _)| *kept < offset);
+                assert_eq!(read_all(&log, 100), records, "{combination}");
+            }
+        }
+    }
+}
+
 #[test]
 fn log_31_start_of_an_empty_log_survives_a_power_cut() {
     let (faulty, fs) = faulty();
