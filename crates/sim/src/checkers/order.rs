@@ -33,6 +33,11 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             let violation = earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
             let excuse = match earlier {
                 Some(earlier) if is_moved_by_damage(&earlier, &place, history) => Some(Excuse::BatchMoved),
+                Some(earlier)
+                    if promises.skips_cluster_check && has_changed_cluster(&earlier, &place, history) =>
+                {
+                    Some(Excuse::UncheckedCluster)
+                }
                 _ => excuse.map(|forgotten| forgotten.cause),
             };
             verdict.judge(Check::Duplicates, excuse, violation);
@@ -102,6 +107,16 @@ fn is_moved_by_damage(earlier: &Place, later: &Place, history: &History) -> bool
         && (old.crc, old.partition_leader_epoch) == (new.crc, new.partition_leader_epoch);
     let follows_gap = old.base_offset < new.base_offset && log.batch_at(new.base_offset - 1).is_none();
     !history.cluster.damaged_brokers.is_empty() && is_same_batch && follows_gap
+}
+
+/// Whether the copies have different producer ids, and the cluster has been replaced. A producer asks for a new id when it learns of that,
+/// and sends the batches without a response again. docs/limits.md lists the duplicate that this can cause.
+fn has_changed_cluster(earlier: &Place, later: &Place, history: &History) -> bool {
+    let producer_id = |place: &Place| {
+        let log = history.archive.logs.get(&(place.topic_id, place.partition))?;
+        Some(log.batch_at(place.offset)?.header().producer_id)
+    };
+    !history.cluster.wipes.is_empty() && producer_id(earlier) != producer_id(later)
 }
 
 /// Whether this is the copy of the record that was acknowledged. With one request in flight, only the acknowledged copies have an order. An

@@ -12,6 +12,8 @@ pub enum Excuse {
     LostRecords,
     /// Disk damage has changed the base offset of a batch, which no checksum covers, so its records have appeared at other offsets.
     BatchMoved,
+    /// A producer that does not check the cluster id has sent a batch with the id from a former cluster, and again with a new id.
+    UncheckedCluster,
     /// A coordinator's log has lost committed records, or the whole cluster was wiped.
     LostCoordinatorState,
     /// The topic was deleted and recreated.

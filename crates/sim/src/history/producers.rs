@@ -129,6 +129,8 @@ pub struct ProducerPromises {
     pub acks: i16,
     /// `enable.idempotence`.
     pub is_idempotent: bool,
+    /// Whether it can send a batch to a new cluster before it knows of the change, because it does not check its connections (KIP-1242).
+    pub skips_cluster_check: bool,
     /// `retries`.
     pub retries: u32,
     /// `max.in.flight.requests.per.connection`.

@@ -68,6 +68,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
     ProducerPromises {
         acks: config.acks.to_wire(),
         is_idempotent: config.idempotence,
+        skips_cluster_check: !(config.client.metadata_cluster_check && config.client.rebootstrap),
         retries: config.retries,
         max_in_flight: config.client.max_in_flight,
         is_compressed: config.compression != Compression::None,
