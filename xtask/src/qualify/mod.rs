@@ -220,7 +220,8 @@ impl Qualification {
         let temporary = self.root.join(RESULTS).with_extension("tmp");
         std::fs::write(&temporary, serde_json::to_string(&self.attempts)? + "\n")?;
         std::fs::rename(&temporary, self.root.join(RESULTS))?;
-        let page = page::render(self.steps, &self.attempts, |commit| self.changes_since(commit))?;
+        let former = std::fs::read_to_string(self.root.join(PAGE)).unwrap_or_default();
+        let page = page::render(&former, self.steps, &self.attempts, |commit| self.changes_since(commit))?;
         Ok(std::fs::write(self.root.join(PAGE), page)?)
     }
 }

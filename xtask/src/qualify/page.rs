@@ -19,8 +19,12 @@ counts the parts of each step's latest attempt, and the details below it include
 |---|---|---|---|
 ";
 
-/// Returns the page. `changes_since` lists the changes of the code after a commit.
+/// The heading of the only section that a person writes. It explains the failures, and says what became of them.
+const FINDINGS: &str = "\n## Findings\n";
+
+/// Returns the page, with the findings of the `former` one. `changes_since` lists the changes of the code after a commit.
 pub(super) fn render(
+    former: &str,
     steps: &[Step],
     attempts: &[Attempt],
     changes_since: impl Fn(&str) -> Result<String>,
@@ -49,6 +53,10 @@ pub(super) fn render(
                 names.join(", ")
             )?;
         }
+    }
+    if let Some((_, rest)) = former.split_once(FINDINGS) {
+        page += FINDINGS;
+        page += rest.split_once("\n## ").map_or(rest, |(findings, _)| findings);
     }
     Ok(page + &details)
 }

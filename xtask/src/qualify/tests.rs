@@ -100,6 +100,16 @@ fn page_lists_later_changes_of_the_code_but_not_of_documents() {
 }
 
 #[test]
+fn page_keeps_its_findings() {
+    let repository = Repository::new();
+    assert!(repository.passes("seeds", false));
+    let page = repository.read(PAGE).replacen("\n## ", "\n## Findings\n\nIt was the disk.\n\n## ", 1);
+    std::fs::write(repository.0.path().join(PAGE), &page).unwrap();
+    assert!(repository.passes("seeds", false));
+    assert_eq!(repository.read(PAGE), page);
+}
+
+#[test]
 fn every_fuzz_target_is_listed() {
     let files = source::tracked_files(&source::root().join("fuzz/fuzz_targets")).unwrap();
     let targets: Vec<_> = files.iter().filter_map(|file| file.file_stem()?.to_str()).collect();
