@@ -156,8 +156,8 @@ fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
     }
 }
 
-/// Tries every combination of intact, emptied, cut and deleted segments, and then every truncation. `read_all` fails unless the batches lead
-/// to the log end offset, as they must for a follower.
+/// Tries every combination of intact, emptied, cut and deleted segments, and then truncates at the start of the last two. `read_all` fails
+/// unless the batches lead to the log end offset, as they must for a follower.
 #[test]
 fn log_38_log_never_ends_in_a_gap() {
     const DAMAGES: [Option<u64>; 3] = [Some(0), Some(55), None];
