@@ -103,18 +103,9 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             if matches!(kind, Some("committed by a zombie" | "committed but missing" | "partly visible")) {
                 excuse = excuse.or_else(|| forgotten_rival(history, attempt));
             }
-            if kind == Some("aborted but visible") {
-                excuse = excuse.or_else(|| forgotten_commit(history, attempt));
-            }
             verdict.judge(Check::Transactions, excuse, violation);
         }
     }
-}
-
-/// The excuse for a commit that was reported as aborted, if the coordinator lost its log during that call. It may have written the markers
-/// for the first EndTxn, whose response was lost, and then have known no transaction for the second one (docs/limits.md).
-fn forgotten_commit(history: &History, attempt: &TransactionAttempt) -> Option<Excuse> {
-    history.lost_state(TRANSACTIONS_TOPIC, attempt.commit_called_at?, attempt.ended_at?)
 }
 
 /// The excuse for a record that a leader mistook for a duplicate, and acknowledged without writing it. A coordinator that has lost its log

@@ -161,6 +161,18 @@ fn may_time_out_early(history: &History, instance: &Instance) -> bool {
     history.cluster.clock_skew_max >= instance.transaction_timeout.unwrap_or(TRANSACTION_TIMEOUT)
 }
 
+/// Whether the program's last commit before `at` has needed a second EndTxn. Its refusal ends the producer (behaviour
+/// transaction_errors_11).
+fn has_repeated_commit(history: &History, own: &Instance, at: Duration) -> bool {
+    let TransactionHistory { attempts, end_requests, .. } = &history.transactions;
+    let own_attempts = attempts.iter().filter(|attempt| history.instances[attempt.instance].name == own.name);
+    let calls = own_attempts.filter_map(|attempt| attempt.commit_called_at);
+    let Some(called_at) = calls.filter(|called_at| *called_at <= at).max() else { return false };
+    let is_of_commit =
+        |(machine, sent_at): &&(u32, Duration)| *machine == own.machine && (called_at..=at).contains(sent_at);
+    end_requests.iter().filter(is_of_commit).count() > 1
+}
+
 /// Whether another request or the coordinator itself has really taken the epoch from a producer.
 fn was_replaced(history: &History, own: &Instance, at: Duration) -> bool {
     let rules = &history.transactions.rules;
@@ -187,7 +199,7 @@ fn was_replaced(history: &History, own: &Instance, at: Duration) -> bool {
         let skew_ms = history.cluster.clock_skew_max.as_millis() as i64 * 2;
         state.transaction_status == PREPARE_ABORT && age_ms + skew_ms >= state.transaction_timeout_ms.into()
     };
-    let fences_at_timeout = !rules.has_v2 || rules.has_old_brokers;
+    let fences_at_timeout = !rules.has_v2 || rules.has_old_brokers || has_repeated_commit(history, own, at);
     has_rival
         || has_late_copy
         || states.any(|state| state.is_none_or(|state| fences_at_timeout && has_timed_out(state)))

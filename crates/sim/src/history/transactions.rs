@@ -105,6 +105,8 @@ pub struct TransactionRules {
 pub struct TransactionHistory {
     /// The errors with which a coordinator has answered after it had lost its role, each with the client's machine and the time.
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
+    /// The EndTxn requests, each with the client's machine and the time.
+    pub end_requests: Vec<(u32, Duration)>,
     /// What the settings allow.
     pub rules: TransactionRules,
     /// No `TransactSession` runs until this time. This simulates a deployment that stops all instances.

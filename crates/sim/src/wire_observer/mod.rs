@@ -118,6 +118,9 @@ impl WireObserver {
             }
             Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
+                if api == ApiKey::EndTxn {
+                    self.sim.history().transactions.end_requests.push((self.client, self.sim.now()));
+                }
                 Some(PendingRequest::Transaction(api))
             }
             Some(api) => {

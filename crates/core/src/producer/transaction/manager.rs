@@ -309,12 +309,22 @@ impl TransactionManager {
             code,
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
         );
+        let is_repeated_commit =
+            matches!(request, TxnRequest::End { commits: true }) && self.failed.count > 0;
         match request.effect_of(code, settings) {
             ErrorEffect::Retry => {
                 turn.client.note_coordinator_error(&request.target(settings), code);
                 let is_busy =
                     code == ErrorCode::CONCURRENT_TRANSACTIONS && self.failed.count < CONCURRENT_RETRIES;
                 self.retry(is_busy.then_some(CONCURRENT_BACKOFF), failure.text, turn);
+            }
+            // A refusal says only that this attempt has not committed (behaviour transaction_errors_11). Suppose that the coordinator has
+            // written the commit, but its response was lost. The retry can reach a former coordinator, or a successor whose log has lost
+            // that commit. Neither knows the transaction, so both answer INVALID_TXN_STATE, exactly as for one that has timed out. If we
+            // reported an abort, the application would send its records again, and they would be written twice.
+            ErrorEffect::Abortable | ErrorEffect::Fatal if is_repeated_commit => {
+                let text = format!("{failure}. An earlier attempt may have committed the transaction").into();
+                self.fail_producer(TransactionFailure { text, ..failure }, turn);
             }
             ErrorEffect::Abortable => self.fail_transaction(failure, turn),
             ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => self.handle.update(|calls| {

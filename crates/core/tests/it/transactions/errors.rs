@@ -168,6 +168,34 @@ fn transaction_errors_03_failed_abort_is_fatal() {
     }
 }
 
+/// Tries every error code as the response to the retry, after each way in which the first attempt can end without a clear result.
+#[test]
+fn transaction_errors_11_repeated_commit_is_never_reported_as_aborted() {
+    let unclear = [
+        Lose,
+        Refuse(ErrorCode::NOT_COORDINATOR),
+        Refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+        Refuse(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+        Refuse(ErrorCode::UNKNOWN_SERVER_ERROR),
+    ];
+    for version in [1, 2] {
+        for first in &unclear {
+            for code in (-1..140).map(ErrorCode) {
+                let mut test = TransactionTest::ready(version).with_record(0);
+                test.inject(EndTxn, first.clone());
+                test.inject(EndTxn, Refuse(code));
+                match test.commit() {
+                    Ok(()) => assert_eq!(test.harness.peer.count(EndTxn), if code.is_ok() { 2 } else { 3 }),
+                    Err(TransactionError::Fatal(cause)) => {
+                        assert!(cause.text.contains("may have committed"), "{cause}");
+                    }
+                    Err(error) => panic!("version {version}, {first:?}, then {code}: {error}"),
+                }
+            }
+        }
+    }
+}
+
 #[test]
 fn transaction_errors_08_expired_id_can_be_abortable() {
     let expired = ErrorCode::INVALID_PRODUCER_ID_MAPPING;

@@ -190,9 +190,10 @@ fn transactions_09_only_the_same_call_follows_a_timeout() {
 #[test]
 fn transactions_09_abandoned_commit_reports_its_failure() {
     let mut test = TransactionTest::new(2, &[("max.block.ms", "50")]).initialized().with_record(0);
-    test.inject(EndTxn, Refuse(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+    test.inject(Produce, Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
     test.inject(EndTxn, Refuse(ErrorCode::TRANSACTION_ABORTABLE));
-    assert_fails(test.commit(), "COORDINATOR_LOAD_IN_PROGRESS");
+    test.send(0, "retried");
+    assert_fails(test.commit(), "max.block.ms");
     test.handle.abandon();
     test.harness.advance(secs(1));
     assert!(!last::<EndTxnRequest>(&test).committed, "the driver has aborted it");
@@ -215,10 +216,11 @@ fn transactions_09_repeated_commit_waits_for_its_abort() {
 fn transactions_09_failed_commit_and_abort_share_a_timeout() {
     let mut test = TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
     for _ in 0..3 {
-        test.inject(EndTxn, Refuse(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+        test.inject(Produce, Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
     }
     test.inject(EndTxn, Refuse(ErrorCode::TRANSACTION_ABORTABLE));
     test.inject(EndTxn, Slow(ms(700)));
+    test.send(0, "retried");
     assert_fails(test.call(TransactionHandle::commit_or_abort), "max.block.ms");
     assert_fails(test.call(TransactionHandle::commit_or_abort), "TRANSACTION_ABORTABLE");
 }
