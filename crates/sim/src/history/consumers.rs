@@ -205,7 +205,8 @@ pub struct ConsumerState {
     pub refused_at: Option<Duration>,
     /// The size of the largest batch that it has got, after decompression.
     pub largest_batch: usize,
-    /// The topic ids of the records that brokers have sent to it, by partition, offset, timestamp and content hash.
+    /// The topic ids of the records that brokers have sent to it, by partition, offset, timestamp and content hash. [`Uuid::ZERO`] for a
+    /// record that it has ever fetched by the name of its topic.
     pub served: BTreeMap<(Partition, i64, i64, u64), Uuid>,
 }
 

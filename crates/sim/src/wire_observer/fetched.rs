@@ -199,9 +199,13 @@ impl PendingFetch {
                 pass(wire_observer, record.offset, 1, true);
                 size += record.value.as_ref().map_or(0, Bytes::len);
                 let content = record_hash(&record.key, &record.value, record.headers.iter());
-                wire_observer.history.consumers.consumers[consumer.0]
-                    .served
-                    .insert((partition, record.offset, record.timestamp, content), topic_id);
+                // A copy that was fetched by name may still wait in a reader. A later fetch by id must not give it that id.
+                let served = &mut wire_observer.history.consumers.consumers[consumer.0].served;
+                let known =
+                    served.entry((partition, record.offset, record.timestamp, content)).or_insert(topic_id);
+                if !known.is_zero() {
+                    *known = topic_id;
+                }
             }
             pass(wire_observer, header.next_offset(), 0, true);
             let largest = &mut wire_observer.history.consumers.consumers[consumer.0].largest_batch;
