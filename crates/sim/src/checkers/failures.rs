@@ -216,19 +216,22 @@ impl FailedRecord<'_> {
     }
 
     /// Whether the record has timed out although the partition's leader acknowledged earlier batches of its producer without a pause,
-    /// ever since the record was sent or the cluster had recovered.
+    /// ever since the record was sent or the cluster had recovered. A batch that the leader refuses as too old is progress too.
     fn has_waited_behind_backlog(&self, machine: &ProducerHistory) -> bool {
         let healed_at =
             if machine.world.has_faults { self.history.healed_at + RECOVERY } else { Duration::ZERO };
         let from = self.sent.at.max(healed_at).min(self.at);
         let attempts = self.history.sent_by(self.id.producer).flat_map(|sent| &sent.attempts);
-        let acknowledged_at: BTreeSet<_> = attempts
+        let answered_at: BTreeSet<_> = attempts
             .filter(|attempt| Some(attempt.partition) == self.failure.partition)
             .filter_map(|attempt| attempt.response)
-            .filter(|(at, code)| code.is_ok() && (from..=self.at).contains(at))
+            .filter(|(at, code)| {
+                matches!(*code, ErrorCode::NONE | ErrorCode::INVALID_TIMESTAMP)
+                    && (from..=self.at).contains(at)
+            })
             .map(|(at, _)| at)
             .collect();
-        let times: Vec<_> = [from].into_iter().chain(acknowledged_at).chain([self.at]).collect();
+        let times: Vec<_> = [from].into_iter().chain(answered_at).chain([self.at]).collect();
         self.failure.kind == ErrorKind::Timeout
             && from < self.at
             && times.windows(2).all(|pair| pair[1] - pair[0] <= BUSY_PAUSE_MAX)
