@@ -77,8 +77,11 @@ impl ProducerRecorder {
             })
         };
         let first_attempt = record.and_then(|record| history.sent.get(&record)?.attempts.first());
-        let closed_at =
-            first_attempt.map_or(Duration::MAX, |attempt| attempt.at).min(dated_at(from) + timeout);
+        // A frozen driver cannot expire the batch, so records can still join it at the moment at which the process continues.
+        let expired_at = freezes.iter().fold(dated_at(from) + timeout, |at, freeze| {
+            if freeze.contains(&at) { *freeze.end() } else { at }
+        });
+        let closed_at = first_attempt.map_or(Duration::MAX, |attempt| attempt.at).min(expired_at);
         let queued_at = history.sent_by(self.id).filter_map(|sent| Some(sent.queued?.at));
         let youngest = dated_at(queued_at.filter(|at| *at <= closed_at).fold(from, Duration::max));
         drop(history);
