@@ -102,6 +102,15 @@ fn late_commit_is_lost_if_a_newer_leader_has_written_up_to_its_offset() {
 }
 
 #[test]
+fn batch_below_the_start_is_lost_if_the_new_leader_continues_an_older_epoch() {
+    for (first_epoch, lost) in [(0, 1), (1, 0), (2, 0)] {
+        let mut log = ArchivedLog::default();
+        log.push(batch(0, 1), Duration::ZERO);
+        assert_eq!(log.take_missing(&[batch(2, first_epoch)], 2, 3).len(), lost);
+    }
+}
+
+#[test]
 fn checker_finds_early_retention() {
     let removal =
         Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100, is_damage: false };

@@ -201,7 +201,13 @@ impl ArchivedLog {
             let found = batch_at(stored, header.base_offset);
             let is_replaced =
                 header.next_offset() > end_offset || found.is_some_and(|found| !is_same(found, &batch));
-            has_diverged |= is_replaced;
+            // The new leader may have deleted these offsets. Leader epochs never decrease within a log, so if its first batch is from an
+            // older epoch, its log has never had this one.
+            let is_from_other_log = header.next_offset() <= start_offset
+                && stored.first().is_some_and(|first| {
+                    first.header().partition_leader_epoch < header.partition_leader_epoch
+                });
+            has_diverged |= is_replaced || is_from_other_log;
             let is_removed = || {
                 // A former leader may have compacted with records that the archive does not have yet.
                 let is_replaced = |record: &Record| {
