@@ -9,7 +9,7 @@ use milena_protocol::Uuid;
 
 use super::producers::{Conditions, Place, places};
 use super::verdict::{Check, Verdict};
-use crate::history::{Excuse, History, Outcome, RecordId, Sent, TOPIC};
+use crate::history::{Excuse, History, Outcome, ProduceAttempt, RecordId, Sent, TOPIC};
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let conditions = Conditions::of_all(history);
@@ -34,7 +34,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             let excuse = match earlier {
                 Some(earlier) if is_moved_by_damage(&earlier, &place, history) => Some(Excuse::BatchMoved),
                 Some(earlier)
-                    if promises.skips_cluster_check && has_changed_cluster(&earlier, &place, history) =>
+                    if promises.skips_cluster_check
+                        && has_changed_cluster(sent, &earlier, &place, history) =>
                 {
                     Some(Excuse::UncheckedCluster)
                 }
@@ -109,14 +110,15 @@ fn is_moved_by_damage(earlier: &Place, later: &Place, history: &History) -> bool
     !history.cluster.damaged_brokers.is_empty() && is_same_batch && follows_gap
 }
 
-/// Whether the copies have different producer ids, and the cluster has been replaced. A producer asks for a new id when it learns of that,
+/// Whether the copies have different producer ids, and the cluster was replaced before the last attempt. A producer asks for a new id when it learns of that,
 /// and sends the batches without a response again. docs/limits.md lists the duplicate that this can cause.
-fn has_changed_cluster(earlier: &Place, later: &Place, history: &History) -> bool {
+fn has_changed_cluster(sent: &Sent, earlier: &Place, later: &Place, history: &History) -> bool {
     let producer_id = |place: &Place| {
         let log = history.archive.logs.get(&(place.topic_id, place.partition))?;
         Some(log.batch_at(place.offset)?.header().producer_id)
     };
-    !history.cluster.wipes.is_empty() && producer_id(earlier) != producer_id(later)
+    let follows_wipe = |attempt: &ProduceAttempt| history.cluster.wipes.iter().any(|at| *at <= attempt.at);
+    sent.attempts.last().is_some_and(follows_wipe) && producer_id(earlier) != producer_id(later)
 }
 
 /// Whether this is the copy of the record that was acknowledged. With one request in flight, only the acknowledged copies have an order. An
