@@ -247,11 +247,14 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     let transactions = &history.transactions;
     // A coordinator that has lost its log never ends the transactions that it has forgotten. They can block partitions and offsets.
     let lost_state = |topic| history.lost_state(topic, Duration::ZERO, Duration::MAX);
+    let stuck = stuck_on_oversized_batches(history);
+    let too_large = |machine: u32| stuck.contains(&machine).then_some(Excuse::RequestTooLarge);
     for machine in &transactions.writers {
         let is_done =
             history.instances.iter().any(|instance| instance.machine == *machine && instance.is_done);
         let violation = (!is_done).then(|| format!("no commit after healing: the writer on c{machine}"));
-        verdict.judge(Check::TransactionsEnd, lost_state(TRANSACTIONS_TOPIC).filter(|_| !is_done), violation);
+        let excuse = lost_state(TRANSACTIONS_TOPIC).or(too_large(*machine));
+        verdict.judge(Check::TransactionsEnd, excuse.filter(|_| !is_done), violation);
     }
     let all = written(history, &[TOPIC, LEDGER, OUTPUT]);
     let firsts = first_unknown(&all);
@@ -264,7 +267,14 @@ fn check_end(history: &History, verdict: &mut Verdict) {
         let is_unread =
             pass.is_some_and(|pass| written.id.offset >= pass.reached.0) && written.is_kept(history);
         let (kind, excuse) = match written.transaction_state {
-            TransactionState::Open => (Some("hanging transaction"), None),
+            TransactionState::Open => {
+                let record = written.index.and_then(|index| transactions.records.get(index));
+                let instance = record.map(|record| transactions.attempts[record.attempt].instance);
+                (
+                    Some("hanging transaction"),
+                    instance.and_then(|index| too_large(history.instances[index].machine)),
+                )
+            }
             TransactionState::Committed if is_unread => {
                 (Some("never read"), written.blocked_by(history, &firsts))
             }
@@ -321,10 +331,29 @@ fn check_end(history: &History, verdict: &mut Verdict) {
             } else {
                 // No later input has a result, so the processors have not skipped this one. They are stuck before it.
                 verdict.judge(Check::ExactlyOnce, touched, None);
-                verdict.judge(Check::TransactionsEnd, excuse.or(blocked).or(lost_state), violation);
+                let mut processors = stuck.iter().filter(|machine| !transactions.writers.contains(machine));
+                let too_large = processors.next().map(|_| Excuse::RequestTooLarge);
+                verdict.judge(
+                    Check::TransactionsEnd,
+                    excuse.or(blocked).or(lost_state).or(too_large),
+                    violation,
+                );
             }
         }
     }
+}
+
+/// The machines that have sent a batch above socket.request.max.bytes since the healing, and have not committed since. Such a batch is
+/// resent until its transaction times out, and the next transaction has the same records (docs/produce.md).
+fn stuck_on_oversized_batches(history: &History) -> BTreeSet<u32> {
+    let TransactionHistory { attempts, oversized_batches, .. } = &history.transactions;
+    let is_stuck = |(machine, at): &&(u32, Duration)| {
+        let mut later = attempts.iter().filter(|attempt| {
+            attempt.began_at > *at && history.instances[attempt.instance].machine == *machine
+        });
+        *at >= history.healed_at && later.all(|attempt| attempt.is_committed != Some(true))
+    };
+    oversized_batches.iter().filter(is_stuck).map(|(machine, _)| *machine).collect()
 }
 
 /// The offset from which the group must process each partition, whatever auto.offset.reset is (behaviour transactions_80).

@@ -107,6 +107,9 @@ pub struct TransactionHistory {
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
     /// The EndTxn requests, each with the client's machine and the time.
     pub end_requests: Vec<(u32, Duration)>,
+    /// The requests above socket.request.max.bytes that had only one batch of at most the default batch.size, each with the client's machine
+    /// and the time. No producer can make such a request smaller.
+    pub oversized_batches: Vec<(u32, Duration)>,
     /// What the settings allow.
     pub rules: TransactionRules,
     /// No `TransactSession` runs until this time. This simulates a deployment that stops all instances.

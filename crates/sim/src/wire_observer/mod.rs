@@ -31,6 +31,9 @@ use produced::RequestRecords;
 /// The maximum size of a batch.
 const MAX_INFLATED: usize = 1 << 24;
 
+/// The default of batch.size.
+const DEFAULT_BATCH_SIZE: usize = 16_384;
+
 /// Reads the frames of a client and adds the results to the history.
 pub(crate) struct WireObserver {
     sim: Arc<Sim>,
@@ -77,6 +80,7 @@ impl WireObserver {
             Some(ApiKey::Produce) => ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
                 if request.transactional_id.is_some() {
                     self.sim.trigger(Trigger::Request(ApiKey::Produce), self.broker(connection));
+                    self.note_oversized_batch(&request, frame.len() - 4);
                 }
                 let history = &mut self.sim.history();
                 let carried =
@@ -185,6 +189,18 @@ impl WireObserver {
                     self.fetches.note_response(wire_observer, source, asked, response);
                 }
             }
+        }
+    }
+
+    /// Notes a request that the broker refuses for its size, if it has only one batch of a usual size.
+    fn note_oversized_batch(&self, request: &ProduceRequest, size: usize) {
+        let limit = self.sim.plan.cluster.broker_settings.number("socket.request.max.bytes");
+        if limit.is_some_and(|limit| size as i64 > limit)
+            && let [topic] = &request.topic_data[..]
+            && let [partition] = &topic.partition_data[..]
+            && partition.records.as_ref().is_some_and(|batch| batch.len() <= DEFAULT_BATCH_SIZE)
+        {
+            self.sim.history().transactions.oversized_batches.push((self.client, self.sim.now()));
         }
     }
 
