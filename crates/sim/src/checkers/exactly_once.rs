@@ -196,13 +196,23 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
             .has_lost(pass.topic, Some(pass.partition), Duration::ZERO, until)
             .then_some(Excuse::LostRecords)
     };
-    let mut next = pass.from;
+    // Before Metadata 9, a consumer has no leader epoch. So a former leader that has lost its disk can make it reset its position, as it
+    // does with Java's consumer.
+    let refusal = |from, until| {
+        let own = (history.instances[pass.instance].machine, (pass.topic, pass.partition));
+        let mut refusals = history.transactions.refusals_without_epoch.iter();
+        refusals
+            .any(|(machine, partition, at)| (*machine, *partition) == own && (from..=until).contains(at))
+            .then_some(Excuse::OldBroker)
+    };
+    let (mut next, mut last_read_at) = (pass.from, Duration::ZERO);
     for read in &pass.reads {
         let written = log.get(&read.id);
         let record = written.and_then(|written| history.transactions.records.get(written.index?));
         let called_at =
             record.and_then(|record| history.transactions.attempts[record.attempt].commit_called_at);
         let position = std::mem::replace(&mut next, read.id.offset + 1);
+        let previous_read_at = std::mem::replace(&mut last_read_at, read.at);
         // If retention has passed the position, the reset may go to a new leader that still has older segments.
         let was_reset =
             |of: &Written| position < history.log_start_offset(of.topic_id, pass.partition, read.at);
@@ -213,7 +223,7 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
             }
             _ if called_at.is_none_or(|at| at > read.at) => (Some("open record was read"), None),
             Some(written) if read.id.offset < position && !was_reset(written) => {
-                (Some("read again without a seek"), loss(read.at))
+                (Some("read again without a seek"), loss(read.at).or(refusal(previous_read_at, read.at)))
             }
             _ => (None, None),
         };

@@ -16,7 +16,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::MAX_INFLATED;
 use super::grouped::GroupObserver;
 use crate::history::{Partition, Refused, Step, Watermark, record_hash};
-use crate::plan::TOPIC;
+use crate::plan::{LEDGER, OUTPUT, TOPIC};
 
 /// The topic id, or the name in an old version, and the partition.
 type FetchedPartition = (Uuid, String, i32);
@@ -115,6 +115,10 @@ impl FetchObserver {
                     }
                     ErrorCode::OFFSET_OUT_OF_RANGE => {
                         wire_observer.push(partition, Step::OutOfRange(known.offset));
+                        if known.leader_epoch < 0 {
+                            let refused = (topic.topic_id, topic.topic.clone(), data.partition_index);
+                            note_refusal_without_epoch(&mut wire_observer, source.broker, &refused);
+                        }
                     }
                     _ => {}
                 }
@@ -162,6 +166,22 @@ impl FetchObserver {
                 });
             }
             _ => {}
+        }
+    }
+}
+
+/// Notes an OFFSET_OUT_OF_RANGE for an output of the transactional programs, if it comes from a former leader.
+fn note_refusal_without_epoch(
+    wire_observer: &mut GroupObserver<'_>,
+    broker: i32,
+    (id, name, partition): &FetchedPartition,
+) {
+    let history = &mut *wire_observer.history;
+    for topic in [LEDGER, OUTPUT] {
+        let is_refused = topic == name || history.archive.topic_ids(topic).any(|known| known == *id);
+        if is_refused && history.was_replaced_as_leader(topic, broker) {
+            let refusal = (wire_observer.client, (topic, *partition), wire_observer.sim.now());
+            history.transactions.refusals_without_epoch.push(refusal);
         }
     }
 }
