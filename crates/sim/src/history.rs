@@ -298,6 +298,14 @@ impl History {
         })
     }
 
+    /// Whether no member of the group may watch for new partitions. Before JoinGroup 9 (KIP-814), a static leader that starts again is a
+    /// follower (KAFKA-13435).
+    #[must_use]
+    pub fn may_lack_group_leader(&self) -> bool {
+        self.group.has_reused_assignment()
+            && self.old_versions.get(&ApiKey::JoinGroup).is_some_and(|offered| *offered < 9)
+    }
+
     /// The errors that the proxy has sent to a machine in this time.
     pub fn injected_into(
         &self,

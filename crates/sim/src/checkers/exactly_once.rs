@@ -332,7 +332,7 @@ fn check_end(history: &History, verdict: &mut Verdict) {
             let excuse = touched
                 .or(cut_off.contains(&input.id).then_some(Excuse::LostCoordinatorState))
                 .or_else(|| excuse_skipped(history, input));
-            let blocked = input.blocked_by(history, &firsts);
+            let blocked = input.blocked_by(history, &firsts).or_else(|| unnoticed_partition(history, input));
             let violation = Some(format!("never processed: {input:?}"));
             if span.is_some_and(|(_, last)| *last > input.id.offset) {
                 // After a loss, the partition may have used an offset again that the processors had passed.
@@ -351,6 +351,14 @@ fn check_end(history: &History, verdict: &mut Verdict) {
             }
         }
     }
+}
+
+/// The excuse for an input in a partition that its topic did not have at first, if the group has no leader that could notice it.
+fn unnoticed_partition(history: &History, input: &Written) -> Option<Excuse> {
+    let first_topic = history.archive.topic_ids(input.topic).next()?;
+    let is_new = history.cluster.added_partitions.contains(&input.id.partition)
+        || !history.archive.logs.contains_key(&(first_topic, input.id.partition));
+    (is_new && history.may_lack_group_leader()).then_some(Excuse::OldBroker)
 }
 
 /// The machines that have sent a batch above socket.request.max.bytes since the healing, and have not committed since. Such a batch is

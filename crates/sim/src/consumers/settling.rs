@@ -48,9 +48,7 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
             busy.machine, busy.unfinished
         ));
     }
-    // Before KIP-814, a static leader that starts again is a follower. Then no member watches for new partitions (KAFKA-13435).
-    let has_no_leader = history.group.has_reused_assignment()
-        && sim.plan.choices.enabled().contains_key("versions/JoinGroup");
+    let has_no_leader = history.may_lack_group_leader();
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()
