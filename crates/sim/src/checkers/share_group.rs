@@ -29,7 +29,10 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                     && record.is_returned
                     && written.transaction_state != TransactionState::Committed =>
             {
-                (Some("aborted record was delivered"), written.excuse())
+                // A new cluster lacks the group's share.isolation.level.
+                let is_after_wipe = history.cluster.wipes.iter().any(|at| *at < record.delivered_at);
+                let lost_setting = is_after_wipe.then_some(Excuse::LostCoordinatorState);
+                (Some("aborted record was delivered"), written.excuse().or(lost_setting))
             }
             Some(written) if record.confirmed_at.is_some() && record.fetched_at > record.confirmed_at => {
                 let other_copy = ambiguous.contains(id).then_some(Excuse::TopicRecreated);
@@ -97,7 +100,9 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
         let (record, partition) =
             (history.share.records.get(&written.id), Some((written.topic_id, written.id.partition)));
         let is_added = history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
-        if starts_at_beginning || is_added || record.is_some() {
+        // A producer can repeat a batch in a new cluster. A delivery by the old one does not show where the new group has started.
+        let was_delivered = record.is_some_and(|record| wiped_at.is_none_or(|at| *at < record.delivered_at));
+        if starts_at_beginning || is_added || was_delivered {
             started = partition;
         }
         started == partition
