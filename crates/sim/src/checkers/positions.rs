@@ -14,7 +14,7 @@ use super::evidence::Evidence;
 use super::verdict::{Check, Verdict};
 use crate::history::{
     CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, History, NO_PARTITION, OFFSETS_TOPIC,
-    Point, Step,
+    Point, Step, TOPIC,
 };
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
@@ -26,7 +26,11 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let violation =
             track.apply(id, event).map(|what| format!("{what}: c{} {event:?}", track.consumer.machine));
         let (check, excuse) = match event.step {
-            Step::Returned(_) | Step::Position(_) => (Check::Positions, None),
+            Step::Returned(_) | Step::Position(_) => {
+                let was_misled =
+                    event.partition.0 == TOPIC && track.consumer.misled_at.is_some_and(|at| at <= event.at);
+                (Check::Positions, (was_misled && violation.is_some()).then_some(Excuse::StaleTopicId))
+            }
             // A position in a new topic does not count as stored, so there may be nothing to commit.
             Step::Confirmed { .. } if track.consumer.stores_offsets() => (Check::Commits, track.recreation()),
             Step::Closed { .. } if event.partition != NO_PARTITION => (Check::Commits, track.recreation()),

@@ -203,6 +203,8 @@ pub struct ConsumerState {
     pub owned: BTreeMap<Partition, Owned>,
     /// When its group has last refused it with an error.
     pub refused_at: Option<Duration>,
+    /// When stale metadata has first led it back to a deleted topic.
+    pub misled_at: Option<Duration>,
     /// The size of the largest batch that it has got, after decompression.
     pub largest_batch: usize,
     /// The topic ids of the records that brokers have sent to it, by partition, offset, timestamp and content hash. [`Uuid::ZERO`] for a

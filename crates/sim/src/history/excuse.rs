@@ -18,6 +18,8 @@ pub enum Excuse {
     LostCoordinatorState,
     /// The topic was deleted and recreated.
     TopicRecreated,
+    /// So many Metadata responses in a row have named a deleted topic that a consumer took it for a new one, and reset its positions.
+    StaleTopicId,
     /// A coordinator without current metadata has refused a commit as if its topic had been deleted.
     TopicUnknownToCoordinator,
     /// The coordinator has deleted the offset after offsets.retention.minutes.

@@ -7,6 +7,7 @@ mod fetched;
 mod grouped;
 mod initialized;
 mod produced;
+mod topic_ids;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnResponse, FetchRequest, FetchResponse,
-    InitProducerIdRequest, ProduceRequest, ProduceResponse, ShareAcknowledgeRequest, ShareFetchRequest,
+    InitProducerIdRequest, MetadataResponse, ProduceRequest, ProduceResponse, ShareAcknowledgeRequest,
+    ShareFetchRequest,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header};
 
@@ -27,6 +29,7 @@ use fetched::{FetchObserver, PendingFetch};
 use grouped::{GroupObserver, PendingGroupRequest};
 use initialized::PendingInit;
 use produced::RequestRecords;
+use topic_ids::TopicIdObserver;
 
 /// The maximum size of a batch.
 const MAX_INFLATED: usize = 1 << 24;
@@ -43,6 +46,7 @@ pub(crate) struct WireObserver {
     /// Requests without a response, by connection and correlation id, with their versions and times.
     asked: BTreeMap<(ConnectionId, i32), (i16, Duration, PendingRequest)>,
     fetches: FetchObserver,
+    topic_ids: BTreeMap<ConsumerId, TopicIdObserver>,
 }
 
 enum PendingRequest {
@@ -50,6 +54,7 @@ enum PendingRequest {
     Fetch(Option<ConsumerId>, PendingFetch),
     ShareFetch(PendingShareFetch),
     Init(PendingInit),
+    Metadata(ConsumerId),
     Transaction(ApiKey),
     Coordinator(Option<ConsumerId>, PendingGroupRequest),
 }
@@ -57,7 +62,14 @@ enum PendingRequest {
 impl WireObserver {
     pub(crate) fn new(sim: Arc<Sim>, client: u32) -> Self {
         let fetches = FetchObserver::default();
-        Self { sim, client, brokers: BTreeMap::new(), asked: BTreeMap::new(), fetches }
+        Self {
+            sim,
+            client,
+            brokers: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            fetches,
+            topic_ids: BTreeMap::new(),
+        }
     }
 
     /// Adds a connection.
@@ -127,6 +139,10 @@ impl WireObserver {
                 }
                 Some(PendingRequest::Transaction(api))
             }
+            Some(api @ ApiKey::Metadata) => {
+                self.sim.trigger(Trigger::Request(api), self.broker(connection));
+                consumer.map(PendingRequest::Metadata)
+            }
             Some(api) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
@@ -168,6 +184,14 @@ impl WireObserver {
             PendingRequest::ShareFetch(asked) => {
                 if let Some(response) = decode(ApiKey::ShareFetch, version, frame) {
                     asked.note_response(&response, self.sim.now(), &mut history.share);
+                }
+            }
+            PendingRequest::Metadata(consumer) => {
+                if !history.deleted.is_empty()
+                    && let Some(response) = decode::<MetadataResponse>(ApiKey::Metadata, version, frame)
+                    && self.topic_ids.entry(consumer).or_default().note_response(&response, &history)
+                {
+                    history.consumers.consumers[consumer.0].misled_at.get_or_insert(self.sim.now());
                 }
             }
             PendingRequest::Init(asked) => asked.note_response(&mut history),
