@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use milena_protocol::ApiKey;
+
 use super::markers::{
     TransactionState, Written, first_unknown, in_two_topics, interrupted_attempts, written,
 };
@@ -179,11 +181,22 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
                 Check::ExactlyOnce,
                 excuse
                     .or(was_reset.then_some(Excuse::LostRecords))
-                    .or(ambiguous.contains(&input.id).then_some(Excuse::TopicRecreated)),
+                    .or(ambiguous.contains(&input.id).then_some(Excuse::TopicRecreated))
+                    .or_else(|| read_by_name(history, input, &attempts[other.min(record.attempt)])),
                 Some(violation),
             );
         }
     }
+}
+
+/// The excuse for an input of a recreated topic that a processor may have fetched by name, while its metadata still had the old id. It then
+/// starts the new topic again (docs/limits.md).
+fn read_by_name(history: &History, input: &Written, first: &TransactionAttempt) -> Option<Excuse> {
+    let fetches_by_name = history.old_versions.get(&ApiKey::Fetch).is_some_and(|offered| *offered < 13);
+    let predecessor = history.archive.topic_ids(input.topic).take_while(|id| *id != input.topic_id).last()?;
+    let may_know_predecessor =
+        history.instances[first.instance].started_at <= *history.deleted.get(&predecessor)?;
+    (fetches_by_name && may_know_predecessor).then_some(Excuse::OldBroker)
 }
 
 fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &mut Verdict) {
