@@ -323,7 +323,7 @@ impl TransactionManager {
             // that commit. Neither knows the transaction, so both answer INVALID_TXN_STATE, exactly as for one that has timed out. If we
             // reported an abort, the application would send its records again, and they would be written twice.
             ErrorEffect::Abortable | ErrorEffect::Fatal if is_repeated_commit => {
-                let text = format!("{failure}. An earlier attempt may have committed the transaction").into();
+                let text = format!("an earlier attempt may have committed the transaction, but its retry was refused: {failure}").into();
                 self.fail_producer(TransactionFailure { text, ..failure }, turn);
             }
             ErrorEffect::Abortable => self.fail_transaction(failure, turn),
