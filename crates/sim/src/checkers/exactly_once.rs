@@ -182,7 +182,7 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
                 excuse
                     .or(was_reset.then_some(Excuse::LostRecords))
                     .or(ambiguous.contains(&input.id).then_some(Excuse::TopicRecreated))
-                    .or_else(|| read_by_name(history, input, &attempts[other.min(record.attempt)])),
+                    .or_else(|| read_by_name(history, input, [other, record.attempt])),
                 Some(violation),
             );
         }
@@ -191,12 +191,13 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
 
 /// The excuse for an input of a recreated topic that a processor may have fetched by name, while its metadata still had the old id. It then
 /// starts the new topic again (docs/limits.md).
-fn read_by_name(history: &History, input: &Written, first: &TransactionAttempt) -> Option<Excuse> {
+fn read_by_name(history: &History, input: &Written, attempts: [usize; 2]) -> Option<Excuse> {
+    let [instance, other] = attempts.map(|index| history.transactions.attempts[index].instance);
     let fetches_by_name = history.old_versions.get(&ApiKey::Fetch).is_some_and(|offered| *offered < 13);
     let predecessor = history.archive.topic_ids(input.topic).take_while(|id| *id != input.topic_id).last()?;
     let may_know_predecessor =
-        history.instances[first.instance].started_at <= *history.deleted.get(&predecessor)?;
-    (fetches_by_name && may_know_predecessor).then_some(Excuse::OldBroker)
+        history.instances[instance].started_at <= *history.deleted.get(&predecessor)?;
+    (instance == other && fetches_by_name && may_know_predecessor).then_some(Excuse::OldBroker)
 }
 
 fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &mut Verdict) {
@@ -292,11 +293,13 @@ fn check_end(history: &History, verdict: &mut Verdict) {
         let (kind, excuse) = match written.transaction_state {
             TransactionState::Open => {
                 let record = written.index.and_then(|index| transactions.records.get(index));
-                let instance = record.map(|record| transactions.attempts[record.attempt].instance);
-                (
-                    Some("hanging transaction"),
-                    instance.and_then(|index| too_large(history.instances[index].machine)),
-                )
+                let excuse = record.and_then(|record| {
+                    let machine = machine_of(history, &transactions.attempts[record.attempt]);
+                    let mut later = transactions.attempts[record.attempt + 1..].iter();
+                    too_large(machine)
+                        .filter(|_| later.all(|attempt| machine_of(history, attempt) != machine))
+                });
+                (Some("hanging transaction"), excuse)
             }
             TransactionState::Committed if is_unread => {
                 (Some("never read"), written.blocked_by(history, &firsts))
@@ -345,7 +348,9 @@ fn check_end(history: &History, verdict: &mut Verdict) {
             let excuse = touched
                 .or(cut_off.contains(&input.id).then_some(Excuse::LostCoordinatorState))
                 .or_else(|| excuse_skipped(history, input));
-            let blocked = input.blocked_by(history, &firsts).or_else(|| unnoticed_partition(history, input));
+            let blocked = input
+                .blocked_by(history, &firsts)
+                .or_else(|| unnoticed_partition(history, input).filter(|_| span.is_none()));
             let violation = Some(format!("never processed: {input:?}"));
             if span.is_some_and(|(_, last)| *last > input.id.offset) {
                 // After a loss, the partition may have used an offset again that the processors had passed.
@@ -371,20 +376,25 @@ fn unnoticed_partition(history: &History, input: &Written) -> Option<Excuse> {
     let first_topic = history.archive.topic_ids(input.topic).next()?;
     let is_new = history.cluster.added_partitions.contains(&input.id.partition)
         || !history.archive.logs.contains_key(&(first_topic, input.id.partition));
-    (is_new && history.may_lack_group_leader()).then_some(Excuse::OldBroker)
+    (input.topic == TOPIC && is_new && history.may_lack_group_leader()).then_some(Excuse::OldBroker)
 }
 
-/// The machines that have sent a batch above socket.request.max.bytes since the healing, and have not committed since. Such a batch is
-/// resent until its transaction times out, and the next transaction has the same records (docs/produce.md).
+/// The machines that have sent a batch above socket.request.max.bytes since the healing, and whose later transactions have all failed.
+/// Such a batch is resent until its transaction times out, and the next transaction has the same records (docs/produce.md).
 fn stuck_on_oversized_batches(history: &History) -> BTreeSet<u32> {
     let TransactionHistory { attempts, oversized_batches, .. } = &history.transactions;
     let is_stuck = |(machine, at): &&(u32, Duration)| {
-        let mut later = attempts.iter().filter(|attempt| {
-            attempt.began_at > *at && history.instances[attempt.instance].machine == *machine
-        });
-        *at >= history.healed_at && later.all(|attempt| attempt.is_committed != Some(true))
+        let later = attempts
+            .iter()
+            .filter(|attempt| attempt.began_at > *at && machine_of(history, attempt) == *machine);
+        let results: Vec<_> = later.filter_map(|attempt| attempt.is_committed).collect();
+        *at >= history.healed_at && !results.is_empty() && !results.contains(&true)
     };
     oversized_batches.iter().filter(is_stuck).map(|(machine, _)| *machine).collect()
+}
+
+fn machine_of(history: &History, attempt: &TransactionAttempt) -> u32 {
+    history.instances[attempt.instance].machine
 }
 
 /// The offset from which the group must process each partition, whatever auto.offset.reset is (behaviour transactions_80).

@@ -122,24 +122,25 @@ impl FailedRecord<'_> {
             (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
                 sent.has_response(code)
                     && (self.was_producer_forgotten()
-                        || history.has_lost(topic, failure.partition, self.sequence_began_at(queued), at))
+                        || history.has_lost(topic, failure.partition, self.last_acknowledged_at(queued), at))
             }
             (_, Some(code)) => sent.has_response(code),
         }
     }
 
-    /// When the first batch with the producer id and epoch of the record's last attempt was sent to its partition. The loss of any batch
-    /// since then can leave a gap before the record, even if the record was queued only after that loss.
-    fn sequence_began_at(&self, queued: Queued) -> Duration {
+    /// When the last acknowledged batch of the record's sequence was sent before the record was queued, or else when the record was
+    /// queued. The loss of that batch leaves a gap before the record.
+    fn last_acknowledged_at(&self, queued: Queued) -> Duration {
         let sequence = |attempt: &ProduceAttempt| {
             (attempt.topic_id, attempt.partition, attempt.producer_id, attempt.sequence.0)
         };
         let own = self.sent.attempts.last().map(sequence);
         let attempts = self.history.sent_by(self.id.producer).flat_map(|sent| &sent.attempts);
-        attempts
-            .filter(|attempt| Some(sequence(attempt)) == own)
-            .map(|attempt| attempt.at)
-            .fold(queued.at, Duration::min)
+        let is_acknowledged = |attempt: &ProduceAttempt| {
+            attempt.response.is_some_and(|(_, code)| code.is_ok()) && attempt.at <= queued.at
+        };
+        let earlier = attempts.filter(|attempt| Some(sequence(attempt)) == own && is_acknowledged(attempt));
+        earlier.map(|attempt| attempt.at).max().unwrap_or(queued.at)
     }
 
     /// Whether a leader of the record's partition has reported, between the first attempt and the failure, that it lacks the producer.

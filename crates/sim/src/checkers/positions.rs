@@ -27,9 +27,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             track.apply(id, event).map(|what| format!("{what}: c{} {event:?}", track.consumer.machine));
         let (check, excuse) = match event.step {
             Step::Returned(_) | Step::Position(_) => {
-                let was_misled =
-                    event.partition.0 == TOPIC && track.consumer.misled_at.is_some_and(|at| at <= event.at);
-                (Check::Positions, (was_misled && violation.is_some()).then_some(Excuse::StaleTopicId))
+                (Check::Positions, violation.as_ref().and_then(|_| track.needless_reset(event)))
             }
             // A position in a new topic does not count as stored, so there may be nothing to commit.
             Step::Confirmed { .. } if track.consumer.stores_offsets() => (Check::Commits, track.recreation()),
@@ -175,6 +173,18 @@ impl<'a> Track<'a> {
 
     fn recreation(&self) -> Option<Excuse> {
         self.is_recreated.then_some(Excuse::TopicRecreated)
+    }
+
+    /// The excuse for a jump to the offset of auto.offset.reset, after stale metadata has led the consumer back to a deleted topic.
+    fn needless_reset(&self, event: &ConsumerEvent) -> Option<Excuse> {
+        let misled_at = self.consumer.misled_at.filter(|_| event.partition.0 == TOPIC)?;
+        let point = match event.step {
+            Step::Returned(point) => point,
+            Step::Position(offset) => Point::anywhere(offset),
+            _ => return None,
+        };
+        let is_reset = self.evidence.allows(Vec::new(), point, self.cursor_since, true);
+        (misled_at <= event.at && is_reset).then_some(Excuse::StaleTopicId)
     }
 
     fn read(&mut self, point: Point) -> Option<String> {

@@ -164,13 +164,13 @@ fn may_time_out_early(history: &History, instance: &Instance) -> bool {
 /// Whether the program's last commit before `at` has needed a second EndTxn. Its refusal ends the producer (behaviour
 /// transaction_errors_11).
 fn has_repeated_commit(history: &History, own: &Instance, at: Duration) -> bool {
-    let TransactionHistory { attempts, end_requests, .. } = &history.transactions;
+    let TransactionHistory { attempts, commit_requests, .. } = &history.transactions;
     let own_attempts = attempts.iter().filter(|attempt| history.instances[attempt.instance].name == own.name);
     let calls = own_attempts.filter_map(|attempt| attempt.commit_called_at);
     let Some(called_at) = calls.filter(|called_at| *called_at <= at).max() else { return false };
     let is_of_commit =
         |(machine, sent_at): &&(u32, Duration)| *machine == own.machine && (called_at..=at).contains(sent_at);
-    end_requests.iter().filter(is_of_commit).count() > 1
+    commit_requests.iter().filter(is_of_commit).count() > 1
 }
 
 /// Whether another request or the coordinator itself has really taken the epoch from a producer.

@@ -108,8 +108,8 @@ pub struct TransactionHistory {
     /// The fetches without a leader epoch to which a former leader has answered OFFSET_OUT_OF_RANGE, each with the client's machine, the
     /// partition and the time.
     pub refusals_without_epoch: Vec<(u32, Partition, Duration)>,
-    /// The EndTxn requests, each with the client's machine and the time.
-    pub end_requests: Vec<(u32, Duration)>,
+    /// The EndTxn requests that commit, each with the client's machine and the time.
+    pub commit_requests: Vec<(u32, Duration)>,
     /// The requests above socket.request.max.bytes that had only one batch of at most the default batch.size, each with the client's machine
     /// and the time. No producer can make such a request smaller.
     pub oversized_batches: Vec<(u32, Duration)>,

@@ -11,7 +11,7 @@ use milena_core::network::ConnectionId;
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordBatches;
-use milena_protocol::{ErrorCode, Uuid};
+use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
 use super::MAX_INFLATED;
 use super::grouped::GroupObserver;
@@ -170,16 +170,24 @@ impl FetchObserver {
     }
 }
 
-/// Notes an OFFSET_OUT_OF_RANGE for an output of the transactional programs, if it comes from a former leader.
+/// Notes an OFFSET_OUT_OF_RANGE for an output of the transactional programs, if the brokers are too old to give the consumer
+/// leader epochs, and the answer comes from a former leader.
 fn note_refusal_without_epoch(
     wire_observer: &mut GroupObserver<'_>,
     broker: i32,
     (id, name, partition): &FetchedPartition,
 ) {
     let history = &mut *wire_observer.history;
+    if history.old_versions.get(&ApiKey::Metadata).is_none_or(|offered| *offered >= 9) {
+        return;
+    }
     for topic in [LEDGER, OUTPUT] {
-        let is_refused = topic == name || history.archive.topic_ids(topic).any(|known| known == *id);
-        if is_refused && history.was_replaced_as_leader(topic, broker) {
+        let Some(topic_id) = history.archive.topic_ids(topic).last() else { continue };
+        let leaders =
+            history.leaders.iter().filter(|of| (of.topic_id, of.partition) == (topic_id, *partition));
+        let is_replaced =
+            leaders.max_by_key(|leader| leader.leader_epoch).is_some_and(|newest| newest.broker != broker);
+        if (topic == name || topic_id == *id) && is_replaced {
             let refusal = (wire_observer.client, (topic, *partition), wire_observer.sim.now());
             history.transactions.refusals_without_epoch.push(refusal);
         }

@@ -16,9 +16,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
-    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnResponse, FetchRequest, FetchResponse,
-    InitProducerIdRequest, MetadataResponse, ProduceRequest, ProduceResponse, ShareAcknowledgeRequest,
-    ShareFetchRequest,
+    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, FetchRequest,
+    FetchResponse, InitProducerIdRequest, MetadataResponse, ProduceRequest, ProduceResponse,
+    ShareAcknowledgeRequest, ShareFetchRequest,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header};
 
@@ -134,8 +134,10 @@ impl WireObserver {
             }
             Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
-                if api == ApiKey::EndTxn {
-                    self.sim.history().transactions.end_requests.push((self.client, self.sim.now()));
+                if api == ApiKey::EndTxn
+                    && EndTxnRequest::decode(&mut decoder, version).is_ok_and(|end| end.committed)
+                {
+                    self.sim.history().transactions.commit_requests.push((self.client, self.sim.now()));
                 }
                 Some(PendingRequest::Transaction(api))
             }
