@@ -100,8 +100,10 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
         let (record, partition) =
             (history.share.records.get(&written.id), Some((written.topic_id, written.id.partition)));
         let is_added = history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
-        // A producer can repeat a batch in a new cluster. A delivery by the old one does not show where the new group has started.
-        let was_delivered = record.is_some_and(|record| wiped_at.is_none_or(|at| *at < record.delivered_at));
+        // A producer can repeat a batch in a recreated topic. A delivery from the old topic does not show where the group starts in the new one.
+        let committed_at = history.committed_at(written.topic_id, written.id.partition, written.id.offset);
+        let was_delivered =
+            record.is_some_and(|record| written.is_lost || committed_at <= Some(record.delivered_at));
         if starts_at_beginning || is_added || was_delivered {
             started = partition;
         }
