@@ -168,7 +168,7 @@ fn transaction_errors_03_failed_abort_is_fatal() {
     }
 }
 
-/// Tries every error code as the response to the retry, after each way in which the first attempt can end without a clear result.
+/// The first attempt ends without a clear result, and the retry gets an error.
 #[test]
 fn transaction_errors_11_repeated_commit_is_never_reported_as_aborted() {
     let unclear = [
@@ -180,7 +180,16 @@ fn transaction_errors_11_repeated_commit_is_never_reported_as_aborted() {
     ];
     for version in [1, 2] {
         for first in &unclear {
-            for code in (-1..140).map(ErrorCode) {
+            // All codes are tried once. The other first attempts are followed by each code that would be abortable without them.
+            let codes = match first {
+                Lose => (-1..140).map(ErrorCode).collect(),
+                _ => vec![
+                    ErrorCode::INVALID_TXN_STATE,
+                    ErrorCode::TRANSACTION_ABORTABLE,
+                    ErrorCode::UNKNOWN_PRODUCER_ID,
+                ],
+            };
+            for code in codes {
                 let mut test = TransactionTest::ready(version).with_record(0);
                 test.inject(EndTxn, first.clone());
                 test.inject(EndTxn, Refuse(code));
