@@ -204,8 +204,8 @@ fn forgotten_at(log: &ArchivedLog, batch: &RecordBatch) -> Option<Excuse> {
 /// The transactions whose result may have changed because their coordinator has lost its log, each with the time of that loss.
 ///
 /// A commit shows that all earlier transactions with its transactional.id have their markers, and markers are final. So a loss affects the
-/// transactions from the last commit before it until the first commit after it. It does not affect a program that starts later, because the
-/// coordinator has all of that program's state.
+/// transactions from the last commit that has ended before it until the first commit after it. It does not affect a program that starts
+/// later, because the coordinator has all of that program's state.
 pub(super) fn interrupted_attempts(history: &History) -> BTreeMap<usize, Duration> {
     let (attempts, mut interrupted) = (&history.transactions.attempts, BTreeMap::new());
     for lost_at in history.loss_times(TRANSACTIONS_TOPIC, None) {
@@ -218,10 +218,8 @@ pub(super) fn interrupted_attempts(history: &History) -> BTreeMap<usize, Duratio
         for machine in history.instances.iter().map(|instance| instance.machine).collect::<BTreeSet<_>>() {
             let own = (0..attempts.len())
                 .filter(|index| history.instances[attempts[*index].instance].machine == machine);
-            let first = own
-                .clone()
-                .filter(is_commit)
-                .rfind(|index| attempts[*index].commit_called_at <= Some(lost_at));
+            let first =
+                own.clone().filter(is_commit).rfind(|index| attempts[*index].ended_at <= Some(lost_at));
             let end = own.clone().filter(is_commit).find(|index| attempts[*index].began_at > lost_at);
             let between = own.filter(|index| (first.unwrap_or(0)..end.unwrap_or(usize::MAX)).contains(index));
             for index in
