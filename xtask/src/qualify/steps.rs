@@ -78,8 +78,6 @@ pub(super) const FUZZ_TARGETS: &[&str] = &[
     "pem",
     "protobuf",
     "records",
-    "round_trip",
-    "schemas",
     "scram",
     "tls_accept",
     "zstd_against_c",

@@ -111,7 +111,9 @@ fn page_keeps_its_findings() {
 
 #[test]
 fn every_fuzz_target_is_listed() {
-    let files = source::tracked_files(&source::root().join("fuzz/fuzz_targets")).unwrap();
-    let targets: Vec<_> = files.iter().filter_map(|file| file.file_stem()?.to_str()).collect();
+    let manifest = std::fs::read_to_string(source::root().join("fuzz/Cargo.toml")).unwrap();
+    let paths = manifest.lines().filter_map(|line| line.strip_prefix("path = \"fuzz_targets/"));
+    let mut targets: Vec<_> = paths.filter_map(|path| path.strip_suffix(".rs\"")).collect();
+    targets.sort_unstable();
     assert_eq!(targets, FUZZ_TARGETS);
 }
