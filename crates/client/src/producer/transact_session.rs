@@ -51,6 +51,9 @@ use crate::error::{Error, ErrorKind, Result};
 ///
 /// Without `transaction.version=2` (Kafka 4.0), the coordinator fences a producer that cannot reach it when transaction.timeout.ms
 /// ends. That error is fatal: build a new session.
+///
+/// With any version, the error is fatal if the client had to retry a commit and the coordinator then refuses it, because an earlier attempt
+/// may have committed.
 #[derive(Debug)]
 pub struct TransactSession {
     consumer: GroupConsumer,

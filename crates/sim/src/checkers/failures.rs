@@ -128,8 +128,8 @@ impl FailedRecord<'_> {
         }
     }
 
-    /// When the last acknowledged batch of the record's sequence was sent before the record was queued, or else when the record was
-    /// queued. The loss of that batch leaves a gap before the record.
+    /// Returns the time from which a loss can have left a gap before the record. That is when the producer sent the last acknowledged batch
+    /// before it, with the same id and epoch. Without such a batch, it is when the record was queued.
     fn last_acknowledged_at(&self, queued: Queued) -> Duration {
         let sequence = |attempt: &ProduceAttempt| {
             (attempt.topic_id, attempt.partition, attempt.producer_id, attempt.sequence.0)
