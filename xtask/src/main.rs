@@ -4,8 +4,6 @@ use clap::Parser;
 
 mod behaviours;
 mod codegen;
-mod lines;
-mod mutants;
 mod packages;
 mod planted;
 mod public_api;
@@ -23,10 +21,6 @@ enum Command {
     Codegen(codegen::Args),
     /// Prints the behaviours in docs/dev/behaviours/ with their tests. Fails if a behaviour has no test.
     Behaviours,
-    /// Prints the lines of Rust code of each crate or of the given folders, without tests, comments and generated files.
-    Lines(lines::Args),
-    /// Plants random defects in the code that keeps records safe, and prints those that no test finds. Needs cargo-mutants.
-    Mutants(mutants::Args),
     /// Builds the packages for Python, the JVM and Node for this machine, and prints how to install them.
     Packages(packages::Args),
     /// Plants known defects in a copy of the client and the broker. Fails if the simulation does not find one of them.
@@ -43,8 +37,6 @@ fn main() -> std::process::ExitCode {
         Command::Api => public_api::run(),
         Command::Codegen(args) => codegen::run(&args),
         Command::Behaviours => behaviours::run(),
-        Command::Lines(args) => lines::run(&args),
-        Command::Mutants(args) => mutants::run(&args),
         Command::Packages(args) => packages::run(&args),
         Command::Planted(args) => planted::run(&args),
         Command::Qualify(args) => qualify::run(&args),
