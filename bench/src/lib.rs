@@ -1,7 +1,6 @@
 //! The benchmarks. README.md describes the commands, and `sections/` has the measurements.
 
 mod bench;
-mod broker;
 mod check;
 mod client;
 mod comparison;
@@ -18,7 +17,7 @@ mod targets;
 mod wire;
 mod workload;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 use clap::Parser;
@@ -48,11 +47,6 @@ struct Args {
     /// Only build the programs
     #[arg(long, conflicts_with = "no_build")]
     build: bool,
-    /// Run this number of embedded brokers until standard input ends
-    #[arg(long, hide = true)]
-    serve: Option<i32>,
-    #[arg(long, hide = true)]
-    data: Option<PathBuf>,
 }
 
 /// The command `all`.
@@ -61,9 +55,6 @@ struct Args {
 /// A build or a section has failed. The other sections have their results.
 pub fn all() -> Result<()> {
     let args = Args::parse();
-    if let Some(brokers) = args.serve {
-        return broker::serve(brokers, args.data);
-    }
     let docs = if args.smoke { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
     if args.render {
         return page::write(&docs);

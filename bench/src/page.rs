@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::comparison::{CPU, Cell};
 use crate::plot::{self, Panel};
 use crate::results::{Results, distinct, median, number, quantile};
-use crate::saved::{SOAK, Saved};
+use crate::saved::Saved;
 use crate::sections::{SECTIONS, Section};
 use crate::workload::ROUNDS;
 use crate::{summary, targets};
@@ -53,7 +53,7 @@ const COMPARISON: &str = "
 ## Milena and the best peer
 
 The table compares Milena's median with that of the best peer in each case. **Bold** marks a peer that is ahead in every round, or by more
-than the spread. In the cases with `embedded` or `no group`, franz-go and confluent are the only peers.
+than the spread.
 
 | case | figure | Milena | best peer | CPU µs/record: Milena | best peer |
 |---|---|---:|---:|---:|---:|
@@ -176,10 +176,7 @@ fn targets_table(docs: &Path, saved: &Saved) -> Result<String> {
             }
             Some(false) => "**missed**, without a profile".to_owned(),
         };
-        let source = match target.section {
-            SOAK => "`interop/soak.py`".to_owned(),
-            name => format!("[{name}](#{})", anchor(saved.find(name).0.title)),
-        };
+        let source = format!("[{}](#{})", target.section, anchor(saved.find(target.section).0.title));
         writeln!(page, "| {source} | {} | {verdict} |", target.cells())?;
     }
     Ok(page)
@@ -201,11 +198,7 @@ fn details(docs: &Path, section: &Section, results: &Results, folder: &str) -> R
         )?;
         writeln!(page, "\n![{case}: {heading}]({folder}/{name}.svg)")?;
     }
-    writeln!(
-        page,
-        "\n[All runs as JSON]({folder}/{name}.json). `--only {name}` repeats them in {} s.",
-        results.seconds
-    )?;
+    writeln!(page, "\n[All runs as JSON]({folder}/{name}.json). `--only {name}` repeats them.")?;
     Ok(page)
 }
 
@@ -290,8 +283,8 @@ mod tests {
             "in 1 of 2 figures, and clearly so in 1. The clear losses are in these areas: Produce.",
             "| produce, 100 B | records/s | 30 | 15 (franz-go, runs: 2) | 0.100 | **0.050 (franz-go, runs: 2)** |",
             "| 2.25 (1.50 to 3) |",
-            "CPU, × franz-go | ≤ 0.3 | 2 | **missed**: [profile](performance.md#produce)",
-            "CPU, × the floor | ≤ 1.8 | - | not measured",
+            "CPU, × franz-go | ≤ 0.5 | 2 | **missed**: [profile](performance.md#produce)",
+            "consume, in a group: CPU, × franz-go | ≤ 0.5 | - | not measured",
         ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
@@ -317,8 +310,7 @@ mod tests {
         for part in [
             "in 1 of 2 figures, but never clearly.",
             "| produce, 100 B | records/s | 20 | 21 (franz-go, runs: 2) | 11 |",
-            "by more than the spread | ≤ 0 | 0 | met",
-            "CPU, × franz-go | ≤ 0.3 | 0.200 | met",
+            "CPU, × franz-go | ≤ 0.5 | 0.200 | met",
         ] {
             assert!(page.contains(part), "{part}\n{page}");
         }

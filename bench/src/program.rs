@@ -114,7 +114,7 @@ impl Running {
         let mut peak_mb = f64::NAN;
         while self.child.try_wait()?.is_none() && Instant::now() < deadline {
             // `getrusage` in the program would include the memory of this process.
-            peak_mb = Process(self.child.id()).resident_mb().map_or(peak_mb, |(_, peak)| peak);
+            peak_mb = Process(self.child.id()).peak_resident_mb().unwrap_or(peak_mb);
             // Long runs are side by side, and their polls would add up.
             thread::sleep(POLL_INTERVAL.max(self.started_at.elapsed() / 100));
         }

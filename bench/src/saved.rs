@@ -5,16 +5,12 @@ use std::path::Path;
 use anyhow::Result;
 
 use crate::comparison::{self, Cell};
-use crate::results::{Column, Results};
+use crate::results::Results;
 use crate::sections::{SECTIONS, Section};
-
-/// The results of `interop/soak.py`, which runs for an hour.
-pub const SOAK: &str = "soak";
 
 /// The saved results of all sections.
 pub struct Saved {
     pub sections: Vec<(&'static Section, Results)>,
-    soak: Results,
 }
 
 impl Saved {
@@ -25,7 +21,7 @@ impl Saved {
         sections.sort_by_key(|(section, _)| {
             first.iter().position(|name| *name == section.name).unwrap_or(usize::MAX)
         });
-        Ok(Self { sections, soak: Results::load(docs, SOAK)? })
+        Ok(Self { sections })
     }
 
     pub fn find(&self, name: &str) -> &(&'static Section, Results) {
@@ -33,11 +29,7 @@ impl Saved {
     }
 
     pub fn results(&self, name: &str) -> &Results {
-        if name == SOAK { &self.soak } else { &self.find(name).1 }
-    }
-
-    pub fn columns(&self, name: &str) -> &'static [Column] {
-        self.find(name).0.columns
+        &self.find(name).1
     }
 
     pub fn cells(&self) -> Vec<Cell<'_>> {

@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum size of a response.
 const RESPONSE_MAX: usize = 64 << 20;
 
-/// These versions are supported by Kafka 4 and the embedded broker.
+/// These versions are supported by Kafka 4.
 const METADATA: i16 = 12;
 const CREATE_TOPICS: i16 = 7;
 const DELETE_TOPICS: i16 = 5;
@@ -78,7 +78,7 @@ impl Wire {
     ///
     /// # Errors
     /// The connection fails, the response takes too long, or it cannot be decoded.
-    pub fn ask<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
+    fn ask<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
         self.correlation_id += 1;
         let frame = encode_request(request, version, self.correlation_id, Some("probe"))?;
         self.stream.write_all(&frame.to_bytes()).context("sending a request")?;

@@ -20,11 +20,11 @@ use crate::wire::{self, Placement};
 pub const ROUNDS: usize = 3;
 const DEFAULTS: &[&str] = &["--defaults"];
 
-/// Running brokers of either kind.
+/// The running brokers of a Kafka cluster.
 #[derive(Clone)]
 pub struct Cluster {
     pub bootstrap: String,
-    pub processes: Vec<Process>,
+    processes: Vec<Process>,
 }
 
 impl Cluster {
@@ -129,10 +129,6 @@ impl Contestant {
         self.arguments == DEFAULTS
     }
 
-    pub fn named(self, name: &str) -> Self {
-        Self { name: name.to_owned(), ..self }
-    }
-
     pub fn variant(self, name: &str, arguments: &'static [&'static str]) -> Self {
         Self { name: format!("{}, {name}", self.name), arguments, ..self }
     }
@@ -147,7 +143,6 @@ pub struct Workload {
     pub records: u64,
     pub size: u64,
     pub partitions: i32,
-    pub threads: u64,
     pub is_in_group: bool,
     /// The address of the listener, and the file with its certificate authority.
     pub tls: Option<(String, String)>,
@@ -163,7 +158,6 @@ impl Workload {
             records,
             size: 100,
             partitions: 6,
-            threads: 1,
             is_in_group: true,
             tls: None,
             proxy: None,
@@ -222,9 +216,6 @@ impl Workload {
             }
             Some((address, ca)) => program.option("bootstrap", address).option("ca", ca),
         };
-        if self.threads > 1 {
-            program = program.option("threads", self.threads);
-        }
         match task {
             Task::Consume if self.is_in_group => program.option("group", unique_name()),
             Task::Consume => program.option("partitions", self.partitions),

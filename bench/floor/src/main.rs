@@ -1,17 +1,13 @@
 //! Prints a line for each way to do a piece of work: the work, the way and the CPU nanoseconds, separated by tabs. Linux only.
 
-use std::fs::File;
 use std::hint::black_box;
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::FileExt as _;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use graviola::aead::AesGcm;
-use io_uring::{IoUring, opcode, types::Fd};
 
 /// A value of 100 B with its record header.
 const RECORD: usize = 110;
@@ -24,7 +20,6 @@ const BATCHES: usize = 8 * BUFFERS;
 fn main() -> io::Result<()> {
     encode()?;
     receive()?;
-    serve_fetches()?;
     run_cipher()?;
     write_small_requests()
 }
@@ -110,48 +105,6 @@ fn run_cipher() -> io::Result<()> {
         println!("TLS, AES-GCM alone\t{way}\t{}", nanos / (REPEATS * records.len() * 16) as f64);
     }
     Ok(())
-}
-
-fn serve_fetches() -> io::Result<()> {
-    const WORK: &str = "serve a fetched record";
-    let path = std::env::temp_dir().join(format!("floor-{}", std::process::id()));
-    std::fs::write(&path, vec![1; BATCH * BUFFERS])?;
-    let (log, mut socket, mut buffer) =
-        (File::open(&path)?, connect(TcpStream::read_exact)?, vec![1_u8; BATCH]);
-    std::fs::remove_file(path)?;
-    measure(WORK, "pread into a new buffer, write", |at| {
-        let mut buffer = vec![0; BATCH];
-        log.read_exact_at(&mut buffer, (at * BATCH) as u64)?;
-        socket.write_all(&buffer)
-    })?;
-    measure(WORK, "sendfile", |at| {
-        let mut offset = (at * BATCH) as libc::off_t;
-        // SAFETY: both descriptors are open, and `offset` is valid.
-        check_whole(unsafe { libc::sendfile(socket.as_raw_fd(), log.as_raw_fd(), &mut offset, BATCH) })
-    })?;
-    // Many containers forbid io_uring.
-    let Ok(mut ring) = IoUring::new(2) else { return Ok(()) };
-    let memory = buffer.as_mut_ptr();
-    // SAFETY: the buffer lives longer than the ring.
-    unsafe { ring.submitter().register_buffers(&[libc::iovec { iov_base: memory.cast(), iov_len: BATCH }]) }?;
-    measure(WORK, "io_uring with a registered buffer", |at| {
-        let read =
-            opcode::ReadFixed::new(Fd(log.as_raw_fd()), memory, BATCH as u32, 0).offset((at * BATCH) as u64);
-        let send = opcode::Send::new(Fd(socket.as_raw_fd()), memory, BATCH as u32).flags(libc::MSG_WAITALL);
-        let entries = [read.build().flags(io_uring::squeue::Flags::IO_LINK), send.build()];
-        // SAFETY: the buffer and the descriptors live longer than the ring.
-        unsafe { ring.submission().push_multiple(&entries) }.map_err(io::Error::other)?;
-        ring.submit_and_wait(entries.len())?;
-        ring.completion().try_for_each(|entry| check_whole(entry.result() as isize))
-    })
-}
-
-fn check_whole(result: isize) -> io::Result<()> {
-    if result == BATCH as isize {
-        Ok(())
-    } else {
-        Err(io::Error::other(format!("{result} instead of {BATCH} bytes")))
-    }
 }
 
 /// A caller wakes each millisecond and has a request of 20 records, as at 20,000 records/s.

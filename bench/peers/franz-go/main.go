@@ -26,14 +26,8 @@ func compression(codec string) kgo.CompressionCodec {
 	switch codec {
 	case "none":
 		return kgo.NoCompression()
-	case "gzip":
-		return kgo.GzipCompression()
-	case "snappy":
-		return kgo.SnappyCompression()
 	case "lz4":
 		return kgo.Lz4Compression()
-	case "zstd":
-		return kgo.ZstdCompression()
 	}
 	panic("no codec " + codec)
 }
@@ -81,7 +75,6 @@ func main() {
 	sick := flag.String("sick", "", "")
 	keys := flag.Uint64("keys", 0, "")
 	codec := flag.String("codec", "none", "")
-	threads := flag.Int("threads", 1, "")
 	values := flag.String("values", "", "")
 	warmUp := flag.Int("warm-up", 0, "")
 	timeout := flag.Int("timeout", 0, "milliseconds for requests and connections")
@@ -151,37 +144,28 @@ func main() {
 	start = time.Now()
 	c0, _ := cpu()
 	ctx := context.Background()
-	var senders sync.WaitGroup
-	send := func() {
-		defer senders.Done()
-		for i, at, count := 0, 0, *n / *threads; i < count; i, at = i+1, at+*size {
-			if at+*size > len(payload) {
-				at = 0
-			}
-			if *rate > 0 {
-				due := time.Duration(i) * time.Second / time.Duration(*rate)
-				if e := time.Since(start); due > e+500*time.Microsecond {
-					time.Sleep(due - e)
-				}
-			}
-			d := deliveries.Get().(*delivery)
-			d.sent = time.Now()
-			d.record = kgo.Record{Timestamp: d.sent, Value: payload[at : at+*size]}
-			r := &d.record
-			if *parts > 0 {
-				r.Partition = int32(i % *parts)
-			}
-			if *keys > 0 {
-				r.Key = binary.BigEndian.AppendUint64(nil, uint64(i)*0x9e3779b97f4a7c15%*keys)
-			}
-			cl.Produce(ctx, r, d.promise)
+	for i, at := 0, 0; i < *n; i, at = i+1, at+*size {
+		if at+*size > len(payload) {
+			at = 0
 		}
+		if *rate > 0 {
+			due := time.Duration(i) * time.Second / time.Duration(*rate)
+			if e := time.Since(start); due > e+500*time.Microsecond {
+				time.Sleep(due - e)
+			}
+		}
+		d := deliveries.Get().(*delivery)
+		d.sent = time.Now()
+		d.record = kgo.Record{Timestamp: d.sent, Value: payload[at : at+*size]}
+		r := &d.record
+		if *parts > 0 {
+			r.Partition = int32(i % *parts)
+		}
+		if *keys > 0 {
+			r.Key = binary.BigEndian.AppendUint64(nil, uint64(i)*0x9e3779b97f4a7c15%*keys)
+		}
+		cl.Produce(ctx, r, d.promise)
 	}
-	for i := 0; i < *threads; i++ {
-		senders.Add(1)
-		go send()
-	}
-	senders.Wait()
 	cl.Flush(ctx)
 	w := time.Since(start).Seconds()
 	c1, rss := cpu()

@@ -1,6 +1,5 @@
 import java.time.Duration;
 import java.util.*;
-import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.common.*;
 
@@ -21,32 +20,24 @@ public class Jc {
         String fetchBytes = Jv.arg(a, "fetch-bytes", "");
         if (!fetchBytes.isEmpty())
             c.putAll(Map.of("fetch.max.bytes", fetchBytes, "max.partition.fetch.bytes", fetchBytes, "receive.buffer.bytes", -1));
-        int threads = Integer.parseInt(Jv.arg(a, "threads", "1"));
-        AtomicLong allRecords = new AtomicLong(), allBytes = new AtomicLong();
         long t0 = System.nanoTime();
-        Jv.onThreads(threads, () -> {
-            KafkaConsumer<byte[], byte[]> k = new KafkaConsumer<>(c);
-            long n = 0, bytes = 0;
-            if (group.isEmpty()) {
-                List<TopicPartition> l = new ArrayList<>();
-                for (int p = Integer.parseInt(Jv.arg(a, "partitions", "6")); p > 0; p--) l.add(new TopicPartition(topic, p - 1));
-                k.assign(l);
-                k.seekToBeginning(l);
-            } else {
-                k.subscribe(List.of(topic));
+        KafkaConsumer<byte[], byte[]> k = new KafkaConsumer<>(c);
+        long n = 0, bytes = 0;
+        if (group.isEmpty()) {
+            List<TopicPartition> l = new ArrayList<>();
+            for (int p = Integer.parseInt(Jv.arg(a, "partitions", "6")); p > 0; p--) l.add(new TopicPartition(topic, p - 1));
+            k.assign(l);
+            k.seekToBeginning(l);
+        } else {
+            k.subscribe(List.of(topic));
+        }
+        while (n < want)
+            for (ConsumerRecord<byte[], byte[]> r : k.poll(Duration.ofMillis(100))) {
+                n++;
+                bytes += r.value().length;
             }
-            while (n < want / threads)
-                for (ConsumerRecord<byte[], byte[]> r : k.poll(Duration.ofMillis(100))) {
-                    n++;
-                    bytes += r.value().length;
-                }
-            allRecords.addAndGet(n);
-            allBytes.addAndGet(bytes);
-            return null;
-        });
-        long n = allRecords.get();
         double w = (System.nanoTime() - t0) / 1e9, cpu = ProcessHandle.current().info().totalCpuDuration().get().toNanos() / 1e9;
         System.out.printf("{\"client\":\"java\",\"consumed\":%d,\"bytes\":%d,\"rec_per_s\":%.0f,\"cpu_us_per_rec\":%.3f}%n",
-            n, allBytes.get(), n / w, cpu * 1e6 / n);
+            n, bytes, n / w, cpu * 1e6 / n);
     }
 }

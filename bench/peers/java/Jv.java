@@ -1,7 +1,6 @@
 import java.nio.ByteBuffer;
 import java.nio.file.*;
 import java.util.*;
-import java.util.concurrent.*;
 import java.util.concurrent.atomic.*;
 import org.apache.kafka.clients.producer.*;
 
@@ -19,12 +18,6 @@ public class Jv {
         if (!ca.isEmpty())
             c.putAll(Map.of("security.protocol", "SSL", "ssl.truststore.type", "PEM", "ssl.truststore.location", ca));
         return c;
-    }
-    static void onThreads(int threads, Callable<Void> work) throws Exception {
-        ExecutorService pool = Executors.newFixedThreadPool(threads);
-        var results = pool.invokeAll(Collections.nCopies(threads, work));
-        pool.shutdown();
-        for (var result : results) result.get();
     }
     static void p(String name, long[] l, int n, String more) {
         long[] c = Arrays.copyOf(l, n);
@@ -61,7 +54,6 @@ public class Jv {
         c.put("linger.ms", arg(a, "linger", "5"));
         c.put("key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
         c.put("value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
-        int threads = Integer.parseInt(arg(a, "threads", "1"));
         long warmUp = Long.parseLong(arg(a, "warm-up", "0")) * 1_000_000_000L;
         String file = arg(a, "values", "");
         byte[] text = file.isEmpty() ? new byte[size] : Files.readAllBytes(Path.of(file));
@@ -71,36 +63,33 @@ public class Jv {
         AtomicInteger ln = new AtomicInteger(), sn = new AtomicInteger(), bad = new AtomicInteger();
         long t0 = System.nanoTime();
         KafkaProducer<byte[], byte[]> p = new KafkaProducer<>(c);
-        onThreads(threads, () -> {
-            for (int i = 0; i < n / threads; i++) {
-                if (rate > 0) {
-                    long due = t0 + i * 1_000_000_000L / rate;
-                    long w = due - System.nanoTime();
-                    if (w > 500_000)
-                        Thread.sleep(w / 1_000_000, (int) (w % 1_000_000));
-                }
-                long s = System.nanoTime();
-                Integer part = parts > 0 ? i % parts : null;
-                byte[] key = keys == 0
-                    ? null
-                    : ByteBuffer.allocate(8).putLong(Long.remainderUnsigned(i * 0x9e3779b97f4a7c15L, keys)).array();
-                p.send(new ProducerRecord<>(topic, part, key, values[i % values.length]), (m, e) -> {
-                    if (e != null) {
-                        if (bad.getAndIncrement() == 0)
-                            System.err.println(e);
-                        return;
-                    }
-                    if (s - t0 < warmUp)
-                        return;
-                    long us = (System.nanoTime() - s) / 1000;
-                    if (part != null && sick.contains(part))
-                        slat[sn.getAndIncrement()] = us;
-                    else
-                        lat[ln.getAndIncrement()] = us;
-                });
+        for (int i = 0; i < n; i++) {
+            if (rate > 0) {
+                long due = t0 + i * 1_000_000_000L / rate;
+                long w = due - System.nanoTime();
+                if (w > 500_000)
+                    Thread.sleep(w / 1_000_000, (int) (w % 1_000_000));
             }
-            return null;
-        });
+            long s = System.nanoTime();
+            Integer part = parts > 0 ? i % parts : null;
+            byte[] key = keys == 0
+                ? null
+                : ByteBuffer.allocate(8).putLong(Long.remainderUnsigned(i * 0x9e3779b97f4a7c15L, keys)).array();
+            p.send(new ProducerRecord<>(topic, part, key, values[i % values.length]), (m, e) -> {
+                if (e != null) {
+                    if (bad.getAndIncrement() == 0)
+                        System.err.println(e);
+                    return;
+                }
+                if (s - t0 < warmUp)
+                    return;
+                long us = (System.nanoTime() - s) / 1000;
+                if (part != null && sick.contains(part))
+                    slat[sn.getAndIncrement()] = us;
+                else
+                    lat[ln.getAndIncrement()] = us;
+            });
+        }
         p.flush();
         double w = (System.nanoTime() - t0) / 1e9;
         double cpu = ((com.sun.management.OperatingSystemMXBean)

@@ -66,18 +66,14 @@ impl Process {
         Ok(clock_gettime(clock).context("the process is gone")?.into())
     }
 
-    /// The current and the maximum resident memory in MiB (`VmRSS` and `VmHWM`).
+    /// The maximum resident memory so far, in MiB.
     ///
     /// # Errors
     /// The process has ended.
-    pub fn resident_mb(self) -> Result<(f64, f64)> {
+    pub fn peak_resident_mb(self) -> Result<f64> {
         let status =
             std::fs::read_to_string(format!("/proc/{}/status", self.0)).context("the process is gone")?;
-        let field = |name: &str| -> Result<f64> {
-            let line = status.lines().find_map(|line| line.strip_prefix(name)).context("no such field")?;
-            Ok(line.trim_start_matches(':').split_whitespace().next().context("no number")?.parse::<f64>()?
-                / 1024.0)
-        };
-        Ok((field("VmRSS")?, field("VmHWM")?))
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no field VmHWM")?;
+        Ok(line.split_whitespace().next().context("no number")?.parse::<f64>()? / 1024.0)
     }
 }

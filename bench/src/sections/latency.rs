@@ -1,19 +1,16 @@
 //! The time that single records and commits take.
 
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail};
-use milena::admin::NewTopic;
-use milena::{Admin, Producer, Record};
 
 use super::Section;
 use super::throughput::kafka;
 use crate::bench::Bench;
 use crate::client::{Client, Task};
 use crate::results::{Figures, median, quantile};
-use crate::runtime::block_on;
-use crate::workload::{Contestant, Workload, unique_name};
+use crate::workload::{Contestant, Workload};
 
 pub const FIXED_RATES: Section = Section {
     name: "latency",
@@ -44,15 +41,6 @@ pub const FIXED_RATES: Section = Section {
     },
 };
 
-pub const NEW_TOPIC: Section = Section {
-    name: "new-topic",
-    title: "A new topic",
-    text: "A running producer sends a record to each of 6 partitions as soon as the topic is created.",
-    columns: &[("ms", "ms until all are acknowledged")],
-    has_plot: false,
-    run: new_topics,
-};
-
 pub const TRANSACTIONS: Section = Section {
     name: "transactions",
     title: "Transactions",
@@ -66,27 +54,6 @@ Only the last 2 s of a run count. Java warms up for 6 s before them, the others 
 const MEASURED_SECONDS: f64 = 2.0;
 const MARKER_TIME: Duration = Duration::from_millis(300);
 const RECORDS_PER_TRANSACTION: f64 = 1_000.0;
-
-fn new_topics(bench: &mut Bench) -> Result<()> {
-    let old = kafka(bench, 1)?.topic(1)?;
-    let admin = Admin::new(&old.cluster.bootstrap)?;
-    let producer = Producer::builder(&old.cluster.bootstrap).set("linger.ms", "0").build()?;
-    block_on(async {
-        producer.send(Record::to(&old.name).value("v")).await?.await?;
-        for _ in 0..20 {
-            let topic = unique_name();
-            admin.create_topic(NewTopic::new(&topic).partitions(6)).await?;
-            let start = Instant::now();
-            producer
-                .send_all((0..6).map(|id| Record::to(&topic).partition(id).value("v")))
-                .await?
-                .all()
-                .await?;
-            bench.add("a new topic", "milena", NEW_TOPIC.figures([start.elapsed().as_secs_f64() * 1e3]));
-        }
-        Ok(())
-    })
-}
 
 fn transactions(bench: &mut Bench) -> Result<()> {
     let cluster = kafka(bench, 1)?;

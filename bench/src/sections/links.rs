@@ -60,10 +60,10 @@ packets to the broker's address vanish, and 2 s later its host name gets a new a
 };
 
 pub const ONE_PARTITION: &str = "50 ms, read one partition";
-pub const SIX_PARTITIONS: &str = "50 ms, read six partitions";
+const SIX_PARTITIONS: &str = "50 ms, read six partitions";
 pub const PRODUCE: &str = "50 ms, produce";
-pub const STARTS: [&str; 3] = ["first acknowledgement", "first record", "first record in a group"];
-pub const FALLING: &str = "the link falls to 50 kB/s";
+const STARTS: [&str; 3] = ["first acknowledgement", "first record", "first record in a group"];
+const FALLING: &str = "the link falls to 50 kB/s";
 pub const NEW_ADDRESS: &str = "the broker's name gets a new address";
 
 const LONG_ROUND_TRIP: Duration = Duration::from_millis(50);

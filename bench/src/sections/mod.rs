@@ -3,11 +3,8 @@
 pub mod dead_coordinator;
 pub mod dead_host;
 pub mod embedded;
-mod idle_partitions;
 mod latency;
 pub mod links;
-mod metadata_cache;
-mod rebalance;
 mod throughput;
 
 use anyhow::Result;
@@ -36,7 +33,7 @@ impl Section {
     }
 }
 
-/// In this order, the shared Kafka starts only twice: with three brokers, and with one. The last sections have no target.
+/// In this order, the shared Kafka starts only twice: with three brokers, and with one.
 pub const SECTIONS: &[Section] = &[
     throughput::PRODUCTION,
     throughput::THREE_BROKERS,
@@ -52,16 +49,8 @@ pub const SECTIONS: &[Section] = &[
     latency::FIXED_RATES,
     latency::TRANSACTIONS,
     throughput::TLS,
-    throughput::BROKER_CPU,
-    latency::NEW_TOPIC,
-    rebalance::SECTION,
     // These leave Kafka with many partitions to delete.
     throughput::PARTITIONS,
     links::NARROW,
-    throughput::CODECS_AND_PARTITIONS,
-    embedded::LARGE_CLUSTER,
     embedded::START,
-    embedded::MEMORY,
-    idle_partitions::SECTION,
-    metadata_cache::SECTION,
 ];

@@ -6,7 +6,6 @@ use anyhow::{Result, bail};
 
 use super::Section;
 use crate::bench::Bench;
-use crate::broker::Broker;
 use crate::client::Client::{self, Confluent, DropIn, FranzGo, Java, Krafka, Librdkafka, Milena};
 use crate::program::Program;
 use crate::workload::{Cluster, Contestant, ROUNDS, Workload};
@@ -23,8 +22,7 @@ confluent it is 1 MiB, as in its own performance test. librdkafka reports delive
     columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("broker_cpu_us", "broker's CPU µs/record"), ("rss_mb", "peak MiB"), ("records", "records")],
     has_plot: true,
     run: |bench| {
-        let (cluster, mut contestants) = (kafka(bench, 1)?, with_drop_in("future", &["--mode", "future"]));
-        contestants.push(Contestant::new(Milena, ROUNDS).variant("metrics read", &["--metrics"]));
+        let (cluster, contestants) = (kafka(bench, 1)?, with_drop_in("future", &["--mode", "future"]));
         produce(bench, "100 B", &cluster, &Workload::new(bench.scaled(3_000_000)), contestants);
         Ok(())
     },
@@ -34,8 +32,8 @@ pub const CONSUME: Section = Section {
     name: "consume",
     title: "Consume",
     text: "All clients read the same topic from its beginning, and look only at the length of each value. Milena has filled the topic at full speed
-with the records of the base case, in batches of up to 1 MB unless the case says otherwise. A group member joins a new group with
-auto-commit, and its time includes the join. The groups use the classic protocol, except that confluent supports only KIP-848.
+with the records of the base case, in batches of up to 1 MB. Each client joins a new group with auto-commit, and its time includes the join.
+The groups use the classic protocol, except that confluent supports only KIP-848.
 
 librdkafka uses `poll`, unless the row says `stream`. It runs with fetch.queue.backoff.ms=10, and by default verifies no checksums. A poll
 returns up to 10,000 records with confluent, and all buffered records with krafka. franz-go takes its records from pools. In the rows with
@@ -44,10 +42,7 @@ returns up to 10,000 records with confluent, and all buffered records with krafk
         let (cluster, workload) = (kafka(bench, 1)?, Workload::new(bench.scaled(5_000_000)));
         let mut contestants = with_drop_in("stream", &["--mode", "stream"]);
         contestants.insert(1, Contestant::new(Milena, 5).variant("borrowed", &["--borrowed"]));
-        consume(bench, "in a group", &cluster, &workload, contestants)?;
-        consume(bench, "no group", &cluster, &Workload { is_in_group: false, ..workload }, screened(&[Milena, FranzGo, Confluent]))?;
-        let small_batches = Workload::new(bench.scaled(1_000_000)).producer(&["-Xmilena.batch.max.records=10", "--partitions", "6"]);
-        consume(bench, "batches of 10 records", &cluster, &small_batches, screened(&Client::ALL))
+        consume(bench, "in a group", &cluster, &workload, contestants)
     },
     ..PRODUCE
 };
@@ -55,9 +50,8 @@ returns up to 10,000 records with confluent, and all buffered records with krafk
 pub const VARIATIONS: Section = Section {
     name: "variations",
     title: "Variations",
-    text: "One thing differs from the base case. With a codec, the values are JSON with random numbers. The builds of librdkafka and krafka have no
-zstd. Four threads share one producer, or have a consumer each, without a group. With 16 KiB, the checksum is much of a consumer's work,
-so librdkafka checks it too.",
+    text: "One thing differs from the base case. With 16 KiB, the checksum is much of a consumer's work, so librdkafka checks it too. With lz4, the values
+are JSON with random numbers.",
     has_plot: false,
     run: variations,
     ..PRODUCE
@@ -89,29 +83,12 @@ pub const TLS: Section = Section {
     ..PRODUCE
 };
 
-pub const BROKER_CPU: Section = Section {
-    name: "broker-cpu",
-    title: "The embedded broker: CPU",
-    text: "The base case on Kafka, and on one embedded broker with its logs in files. The brokers take turns.",
-    columns: &[("broker_cpu_us", "broker's CPU µs/record"), ("rec_per_s", "records/s")],
-    has_plot: false,
-    run: broker_cpu,
-};
-
 pub const PARTITIONS: Section = Section {
     name: "partitions",
     title: "Many partitions",
     text: "Each record goes to the next partition, the worst case for batches.",
     run: partitions,
     ..PRODUCE
-};
-
-pub const CODECS_AND_PARTITIONS: Section = Section {
-    name: "partitions-embedded",
-    title: "Many partitions with each codec",
-    text: "The same on an embedded broker in memory, with values of JSON. confluent gets a fifth of the records.",
-    run: codecs_and_partitions,
-    ..VARIATIONS
 };
 
 pub const PRODUCTION: Section = Section {
@@ -166,8 +143,6 @@ The rows for TLS are for 1 KiB, with the cipher of Milena's default provider.",
         Ok(())
     },
 };
-
-const CODECS: [&str; 4] = ["lz4", "snappy", "gzip", "zstd"];
 
 pub fn kafka(bench: &mut Bench, brokers: usize) -> Result<Cluster> {
     Cluster::of_kafka(&*bench.kafka(brokers)?)
@@ -255,10 +230,7 @@ fn production(bench: &mut Bench) -> Result<()> {
 }
 
 fn variations(bench: &mut Bench) -> Result<()> {
-    let (cluster, values, base) =
-        (kafka(bench, 1)?, write_values(bench)?, Workload::new(bench.scaled(1_000_000)));
-    let workload = Workload { size: 1 << 10, ..Workload::new(bench.scaled(400_000)) };
-    both(bench, "1 KiB", &cluster, &workload, &Client::ALL)?;
+    let (cluster, values) = (kafka(bench, 1)?, write_values(bench)?);
     let workload = Workload { size: 16 << 10, ..Workload::new(bench.scaled(30_000)) };
     produce(bench, "16 KiB", &cluster, &workload, screened(&Client::ALL));
     let with_checksums = screened(&Client::ALL).into_iter().map(|one| match one.client {
@@ -266,40 +238,15 @@ fn variations(bench: &mut Bench) -> Result<()> {
         _ => one,
     });
     consume(bench, "16 KiB", &cluster, &workload, with_checksums.collect())?;
-    for codec in CODECS {
-        let clients: &[Client] =
-            if codec == "zstd" { &[Milena, FranzGo, Java, Confluent] } else { &Client::ALL };
-        let workload = Workload::new(base.records / if codec == "gzip" { 2 } else { 1 });
-        both(bench, codec, &cluster, &workload.producer(&["--codec", codec, "--values", &values]), clients)?;
-    }
-    let threads = Workload { threads: 4, is_in_group: false, ..Workload::new(2 * base.records) };
-    both(bench, "4 threads", &cluster, &threads, &Client::WITHOUT_KRAFKA)
-}
-
-fn broker_cpu(bench: &mut Bench) -> Result<()> {
-    let (embedded, workload) = (Broker::on_disk(1)?, Workload::new(bench.scaled(3_000_000)));
-    let clusters = [embedded.cluster(), kafka(bench, 1)?];
-    let topics = [workload.fill(&clusters[0])?, workload.fill(&clusters[1])?];
-    let at = |one: &Contestant| usize::from(one.name == "kafka");
-    for client in Client::FASTEST {
-        let brokers = ["embedded", "kafka"].map(|name| Contestant::new(client, ROUNDS).named(name));
-        bench.in_turns(&format!("{} produces", client.name()), brokers.to_vec(), |one| {
-            workload.produce(&clusters[at(one)].topic(workload.partitions)?, one)
-        });
-        bench.in_turns(&format!("{} consumes", client.name()), brokers.to_vec(), |one| {
-            workload.consume(&topics[at(one)], one)
-        });
-    }
-    Ok(())
-}
-
-pub fn spread(partitions: i32, records: u64) -> Workload {
-    Workload { partitions, ..Workload::new(records) }.producer(&["--partitions", &partitions.to_string()])
+    let workload = Workload::new(bench.scaled(1_000_000)).producer(&["--codec", "lz4", "--values", &values]);
+    both(bench, "lz4", &cluster, &workload, &Client::ALL)
 }
 
 fn partitions(bench: &mut Bench) -> Result<()> {
+    let partitions = bench.scaled(1_000) as i32;
+    let workload = Workload { partitions, ..Workload::new(bench.scaled(1_000_000)) }
+        .producer(&["--partitions", &partitions.to_string()]);
     // Kafka needs seconds to create this topic, so all runs share it.
-    let workload = spread(bench.scaled(1_000) as i32, bench.scaled(1_000_000));
     let topic = workload.fill(&kafka(bench, 1)?)?;
     bench.in_turns("consume, 1000 partitions", screened(&Client::ALL), |one| {
         share_of(&workload, one).consume(&topic, one)
@@ -308,25 +255,6 @@ fn partitions(bench: &mut Bench) -> Result<()> {
     bench.in_turns("produce, 1000 partitions", screened(&Client::ALL), |one| {
         share_of(&workload, one).produce(&topic, one)
     });
-    Ok(())
-}
-
-fn codecs_and_partitions(bench: &mut Bench) -> Result<()> {
-    bench.stop_kafka();
-    let (records, values) = (bench.scaled(500_000), write_values(bench)?);
-    for partitions in [1_000, 10_000] {
-        let (broker, scaled) = (Broker::in_memory()?, bench.scaled(partitions));
-        let topic = spread(scaled as i32, scaled).fill(&broker.cluster())?;
-        topic.read_new()?.expect(scaled)?;
-        for codec in ["none"].into_iter().chain(CODECS) {
-            let workload = spread(scaled as i32, records).producer(&["--codec", codec, "--values", &values]);
-            let case = format!("produce, {partitions} partitions, embedded, codec {codec}");
-            bench.in_turns(&case, screened(&[Milena, FranzGo, Confluent]), |one| {
-                let divisor = if one.client == Confluent { 5 } else { 1 };
-                Workload { records: records / divisor, ..workload.clone() }.produce(&topic, one)
-            });
-        }
-    }
     Ok(())
 }
 

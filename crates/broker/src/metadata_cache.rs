@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 
 /// The state of the cluster as one broker knows it.
 #[derive(Debug)]
-pub struct MetadataCache {
+pub(crate) struct MetadataCache {
     snapshot: ArcSwap<MetadataSnapshot>,
     /// Locked while a new snapshot is created, so that concurrent updates are not lost.
     update_lock: Mutex<()>,
@@ -27,7 +27,7 @@ pub struct MetadataCache {
 impl MetadataCache {
     /// Creates a cache that contains only the cluster id.
     #[must_use]
-    pub fn new(cluster_id: impl Into<Arc<str>>) -> Self {
+    pub(crate) fn new(cluster_id: impl Into<Arc<str>>) -> Self {
         Self {
             snapshot: ArcSwap::from_pointee(MetadataSnapshot::new(cluster_id)),
             update_lock: Mutex::new(()),
@@ -37,12 +37,12 @@ impl MetadataCache {
     }
 
     /// The current snapshot, for short use.
-    pub fn load(&self) -> Guard<Arc<MetadataSnapshot>> {
+    pub(crate) fn load(&self) -> Guard<Arc<MetadataSnapshot>> {
         self.snapshot.load()
     }
 
     /// The current snapshot, to keep for longer.
-    pub fn snapshot(&self) -> Arc<MetadataSnapshot> {
+    pub(crate) fn snapshot(&self) -> Arc<MetadataSnapshot> {
         self.snapshot.load_full()
     }
 
@@ -51,7 +51,7 @@ impl MetadataCache {
     ///
     /// # Errors
     /// If the update is from an older controller than the last one. Nothing changes then.
-    pub fn update(&self, update: &MetadataUpdate) -> Result<(), StaleControllerEpoch> {
+    pub(crate) fn update(&self, update: &MetadataUpdate) -> Result<(), StaleControllerEpoch> {
         let _update_lock = self.update_lock.lock();
         let before = self.snapshot();
         let next = before.updated(update)?;
@@ -102,7 +102,7 @@ pub(crate) fn is_internal_topic(name: &str) -> bool {
 
 /// The state of the cluster at one moment.
 #[derive(Debug, Clone)]
-pub struct MetadataSnapshot {
+pub(crate) struct MetadataSnapshot {
     pub(super) cluster_id: Arc<str>,
     pub(super) controller_id: Option<i32>,
     pub(super) controller_epoch: i32,
@@ -128,37 +128,37 @@ impl MetadataSnapshot {
     }
 
     /// The cluster's id.
-    pub fn cluster_id(&self) -> &str {
+    pub(crate) fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
     /// The id of the controller, after its first update.
-    pub fn controller_id(&self) -> Option<i32> {
+    pub(crate) fn controller_id(&self) -> Option<i32> {
         self.controller_id
     }
 
     /// The epoch of the controller that sent the last update.
-    pub fn controller_epoch(&self) -> i32 {
+    pub(crate) fn controller_epoch(&self) -> i32 {
         self.controller_epoch
     }
 
     /// All live brokers, sorted by id.
-    pub fn brokers(&self) -> impl Iterator<Item = &BrokerInfo> {
+    pub(crate) fn brokers(&self) -> impl Iterator<Item = &BrokerInfo> {
         self.brokers.values().map(AsRef::as_ref)
     }
 
     /// The broker with this id, if it is alive.
-    pub fn broker(&self, id: i32) -> Option<&BrokerInfo> {
+    pub(crate) fn broker(&self, id: i32) -> Option<&BrokerInfo> {
         self.brokers.get(&id).map(AsRef::as_ref)
     }
 
     /// All topics, in no particular order.
-    pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicMetadata>> {
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &Arc<TopicMetadata>> {
         self.topics.values()
     }
 
     /// A topic by name.
-    pub fn topic(&self, name: &str) -> Option<&Arc<TopicMetadata>> {
+    pub(crate) fn topic(&self, name: &str) -> Option<&Arc<TopicMetadata>> {
         self.topics.get(name)
     }
 
@@ -168,59 +168,59 @@ impl MetadataSnapshot {
     }
 
     /// A topic by id.
-    pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<TopicMetadata>> {
+    pub(crate) fn topic_by_id(&self, id: Uuid) -> Option<&Arc<TopicMetadata>> {
         self.topics.get(self.names.get(&id)?)
     }
 }
 
 /// A live broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerInfo {
+pub(crate) struct BrokerInfo {
     /// Its id.
-    pub id: i32,
+    pub(crate) id: i32,
     /// Its rack.
-    pub rack: Option<String>,
+    pub(crate) rack: Option<String>,
     /// One endpoint for each listener.
-    pub endpoints: Vec<BrokerEndpoint>,
+    pub(crate) endpoints: Vec<BrokerEndpoint>,
 }
 
 impl BrokerInfo {
     /// The endpoint of `listener`, if the broker has that listener.
-    pub fn endpoint(&self, listener: &str) -> Option<&BrokerEndpoint> {
+    pub(crate) fn endpoint(&self, listener: &str) -> Option<&BrokerEndpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.listener == listener)
     }
 }
 
 /// The address of a broker for the clients of one listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerEndpoint {
+pub(crate) struct BrokerEndpoint {
     /// The listener's name.
-    pub listener: String,
+    pub(crate) listener: String,
     /// The advertised host.
-    pub host: String,
+    pub(crate) host: String,
     /// The advertised port.
-    pub port: u16,
+    pub(crate) port: u16,
 }
 
 /// A topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicMetadata {
+pub(crate) struct TopicMetadata {
     /// Its name.
-    pub name: Arc<str>,
+    pub(crate) name: Arc<str>,
     /// Its id.
-    pub id: Uuid,
+    pub(crate) id: Uuid,
     /// The partitions, sorted by number; there may be gaps.
     pub(super) partitions: Vec<PartitionMetadata>,
 }
 
 impl TopicMetadata {
     /// The partitions, sorted by number.
-    pub fn partitions(&self) -> &[PartitionMetadata] {
+    pub(crate) fn partitions(&self) -> &[PartitionMetadata] {
         &self.partitions
     }
 
     /// A partition by its number.
-    pub fn partition(&self, number: i32) -> Option<&PartitionMetadata> {
+    pub(crate) fn partition(&self, number: i32) -> Option<&PartitionMetadata> {
         let found = self.partitions.binary_search_by_key(&number, |partition| partition.partition).ok()?;
         self.partitions.get(found)
     }
@@ -228,25 +228,25 @@ impl TopicMetadata {
 
 /// A partition as the controller sent it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionMetadata {
+pub(crate) struct PartitionMetadata {
     /// Its number.
-    pub partition: i32,
+    pub(crate) partition: i32,
     /// The leader's id, or [`NO_LEADER`].
-    pub leader: i32,
+    pub(crate) leader: i32,
     /// The leader epoch.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// All replicas, including those on dead brokers. The first one is the preferred leader.
-    pub replicas: Vec<i32>,
+    pub(crate) replicas: Vec<i32>,
     /// The in-sync replicas, including those on dead brokers.
-    pub isr: Vec<i32>,
+    pub(crate) isr: Vec<i32>,
     /// Replicas with a failed disk, as the controller sent them. Does not contain dead brokers; see
     /// [`offline_replicas`](Self::offline_replicas).
-    pub offline: Vec<i32>,
+    pub(crate) offline: Vec<i32>,
 }
 
 impl PartitionMetadata {
     /// The replicas that cannot be read: their disk has failed, their broker is dead, or it does not have the `listener`.
-    pub fn offline_replicas(&self, snapshot: &MetadataSnapshot, listener: &str) -> Vec<i32> {
+    pub(crate) fn offline_replicas(&self, snapshot: &MetadataSnapshot, listener: &str) -> Vec<i32> {
         let reachable =
             |id: i32| snapshot.broker(id).is_some_and(|broker| broker.endpoint(listener).is_some());
         self.replicas.iter().copied().filter(|id| self.offline.contains(id) || !reachable(*id)).collect()
@@ -258,41 +258,41 @@ pub(crate) const LEADER_DURING_DELETE: i32 = -2;
 
 /// An update from the controller.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct MetadataUpdate {
+pub(crate) struct MetadataUpdate {
     /// The id of the controller.
-    pub controller_id: i32,
+    pub(crate) controller_id: i32,
     /// The epoch of the controller.
-    pub controller_epoch: i32,
+    pub(crate) controller_epoch: i32,
     /// All live brokers.
-    pub live_brokers: Vec<BrokerInfo>,
+    pub(crate) live_brokers: Vec<BrokerInfo>,
     /// The changed topics. Others stay as they are.
-    pub topics: Vec<TopicUpdate>,
+    pub(crate) topics: Vec<TopicUpdate>,
 }
 
 /// A changed topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicUpdate {
+pub(crate) struct TopicUpdate {
     /// Its name.
-    pub name: Arc<str>,
+    pub(crate) name: Arc<str>,
     /// Its id.
-    pub id: Uuid,
+    pub(crate) id: Uuid,
     /// The changed partitions. Others stay as they are.
-    pub partitions: Vec<PartitionUpdate>,
+    pub(crate) partitions: Vec<PartitionUpdate>,
 }
 
 /// A changed partition. The leader `LEADER_DURING_DELETE` means that it was deleted.
-pub type PartitionUpdate = PartitionMetadata;
+pub(crate) type PartitionUpdate = PartitionMetadata;
 
 /// The update is from a controller that was replaced.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("controller {controller_id} has the old epoch {epoch}: the current one is {current}")]
-pub struct StaleControllerEpoch {
+pub(crate) struct StaleControllerEpoch {
     /// The id of the controller.
-    pub controller_id: i32,
+    pub(crate) controller_id: i32,
     /// The epoch in the update.
-    pub epoch: i32,
+    pub(crate) epoch: i32,
     /// The latest epoch.
-    pub current: i32,
+    pub(crate) current: i32,
 }
 
 impl MetadataSnapshot {

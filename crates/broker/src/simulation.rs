@@ -26,10 +26,7 @@ use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistrySt
 use crate::faults::BrokerFaults;
 use crate::kafka_apis::KafkaApis;
 pub use crate::kafka_apis::error_response;
-// For the benchmark of the cache.
-pub use crate::metadata_cache::{
-    BrokerEndpoint, BrokerInfo, MetadataCache, MetadataUpdate, PartitionUpdate, TopicUpdate,
-};
+use crate::metadata_cache::{BrokerEndpoint, BrokerInfo};
 use crate::network::{
     BrokerConnector, ClientQuotaManager, CloseReason, ConnectionSession, Reply, RequestHandler,
     SimulatedListener,

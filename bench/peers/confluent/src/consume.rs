@@ -7,7 +7,7 @@ use confluent_kafka::common::serialization::BytesDeserializer;
 use confluent_kafka::consumer::{Consumer as _, ConsumerConfig, KafkaConsumer};
 use tokio::runtime::Runtime;
 
-use crate::{Settings, cpu_s, on_threads};
+use crate::{Settings, cpu_s};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -23,8 +23,6 @@ pub struct Args {
     records: u64,
     #[arg(long, default_value_t = 6)]
     partitions: i32,
-    #[arg(long, default_value_t = 1)]
-    threads: u64,
     /// The limit of a fetch, also for one partition.
     #[arg(long)]
     fetch_bytes: Option<u32>,
@@ -50,9 +48,8 @@ pub fn run(args: &Args, runtime: &Runtime) {
         settings.set("receive.buffer.bytes", -1);
     }
     let (start, cpu_before) = (Instant::now(), cpu_s());
-    let parts = on_threads(runtime, args.threads, async || read(args, &settings).await);
+    let [records, bytes] = runtime.block_on(read(args, &settings));
     let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), cpu_s() - cpu_before);
-    let [records, bytes] = [0, 1].map(|at| parts.iter().map(|part| part[at]).sum::<u64>());
     println!(
         r#"{{"consumed":{records},"bytes":{bytes},"rec_per_s":{},"cpu_us_per_rec":{}}}"#,
         records as f64 / wall_s,
@@ -72,7 +69,7 @@ async fn read(args: &Args, settings: &Settings) -> [u64; 2] {
         consumer.assign(partitions.collect()).await.unwrap();
     }
     let (mut records, mut bytes) = (0, 0);
-    while records < args.records / args.threads {
+    while records < args.records {
         for record in &consumer.poll(Duration::from_millis(100)).await.unwrap() {
             records += 1;
             bytes += record.value().map_or(0, |value| value.len() as u64);

@@ -55,15 +55,6 @@ fn main() {
     std::process::exit(0);
 }
 
-/// Runs `work` on each of `count` threads. The calling thread is one of them.
-fn on_threads<T: Send>(runtime: &Runtime, count: u64, work: impl AsyncFn() -> T + Sync) -> Vec<T> {
-    let run = || runtime.block_on(work());
-    std::thread::scope(|scope| {
-        let others: Vec<_> = (1..count).map(|_| scope.spawn(run)).collect();
-        [run()].into_iter().chain(others.into_iter().map(|other| other.join().unwrap())).collect()
-    })
-}
-
 fn cpu_s() -> f64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is a valid timespec.

@@ -13,7 +13,7 @@ use confluent_kafka::producer::{
 use hdrhistogram::Histogram;
 use tokio::runtime::Runtime;
 
-use crate::{Settings, cpu_s, on_threads};
+use crate::{Settings, cpu_s};
 
 type BytesProducer = KafkaProducer<Vec<u8>, Vec<u8>>;
 
@@ -46,8 +46,6 @@ pub struct Args {
     values: Option<String>,
     #[arg(long, default_value_t = 0)]
     warm_up: u64,
-    #[arg(long, default_value_t = 1)]
-    threads: u64,
     /// Milliseconds for requests and connections.
     #[arg(long)]
     timeout: Option<u64>,
@@ -120,8 +118,8 @@ pub fn run(args: &Args, runtime: &Runtime) {
     let outcomes: &Mutex<_> =
         Box::leak(Box::new(Mutex::new(Outcomes { acknowledged: 0, errors: 0, now: start, latencies })));
     let (warm_at, is_paced) = (start + Duration::from_secs(args.warm_up), args.rate > 0);
-    on_threads(runtime, args.threads, async || {
-        for (number, value) in (0..args.records / args.threads).zip(values.chunks_exact(args.size).cycle()) {
+    runtime.block_on(async {
+        for (number, value) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
             pace(start, number, args.rate).await;
             let partition = number.checked_rem(args.partitions).map(|id| id as i32);
             let (sent_at, is_sick) = (Instant::now(), partition.is_some_and(|id| args.sick.contains(&id)));

@@ -74,8 +74,6 @@ async fn main() {
         .linger(Duration::from_millis(args.linger))
         .compression(match args.codec.as_str() {
             "none" => krafka::Compression::None,
-            "gzip" => krafka::Compression::Gzip,
-            "snappy" => krafka::Compression::Snappy,
             "lz4" => krafka::Compression::Lz4,
             other => panic!("no codec {other}"),
         })

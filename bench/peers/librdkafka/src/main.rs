@@ -44,8 +44,6 @@ struct Args {
     values: Option<String>,
     #[arg(long, default_value_t = 0)]
     warm_up: u64,
-    #[arg(long, default_value_t = 1)]
-    threads: u64,
     /// Milliseconds for requests and connections.
     #[arg(long)]
     timeout: Option<String>,
@@ -161,42 +159,34 @@ fn main() {
             .unwrap();
         let t = Instant::now();
         let c0 = cpu();
-        let send = || {
-            for (i, payload) in (0..args.records / args.threads).zip(values.chunks_exact(args.size).cycle()) {
-                if args.rate > 0 {
-                    let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
-                    let e = t.elapsed();
-                    if due > e + Duration::from_micros(500) {
-                        std::thread::sleep(due - e);
-                    }
-                }
-                let part = if args.partitions > 0 { (i % args.partitions as u64) as i32 } else { -1 };
-                let mut r = BaseRecord::<(), [u8], Box<(Instant, i32)>>::with_opaque_to(
-                    &args.topic,
-                    Box::new((Instant::now(), part)),
-                )
-                .payload(payload);
-                if part >= 0 {
-                    r = r.partition(part);
-                }
-                loop {
-                    match p.send(r) {
-                        Ok(()) => break,
-                        Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), rr)) => {
-                            r = rr;
-                            std::thread::sleep(Duration::from_millis(1));
-                        }
-                        Err((e, _)) => panic!("{e}"),
-                    }
+        for (i, payload) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
+            if args.rate > 0 {
+                let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
+                let e = t.elapsed();
+                if due > e + Duration::from_micros(500) {
+                    std::thread::sleep(due - e);
                 }
             }
-        };
-        std::thread::scope(|scope| {
-            for _ in 1..args.threads {
-                scope.spawn(send);
+            let part = if args.partitions > 0 { (i % args.partitions as u64) as i32 } else { -1 };
+            let mut r = BaseRecord::<(), [u8], Box<(Instant, i32)>>::with_opaque_to(
+                &args.topic,
+                Box::new((Instant::now(), part)),
+            )
+            .payload(payload);
+            if part >= 0 {
+                r = r.partition(part);
             }
-            send();
-        });
+            loop {
+                match p.send(r) {
+                    Ok(()) => break,
+                    Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), rr)) => {
+                        r = rr;
+                        std::thread::sleep(Duration::from_millis(1));
+                    }
+                    Err((e, _)) => panic!("{e}"),
+                }
+            }
+        }
         // No flush: the wrapper's flush polls in steps of 100 ms.
         while ok.load(Ordering::Relaxed) + err.load(Ordering::Relaxed) < args.records {
             std::thread::sleep(Duration::from_millis(1));

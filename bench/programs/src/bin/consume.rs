@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use milena::consumer::{OffsetReset, StartAt};
 use milena::{Consumer, ConsumerRecords, TopicPartition};
-use milena_bench_programs::{Usage, on_threads, property};
+use milena_bench_programs::{Usage, property};
 
 #[derive(Parser)]
 struct Args {
@@ -24,9 +24,6 @@ struct Args {
     /// Subscribes in this new group, with auto-commit.
     #[arg(long)]
     group: Option<String>,
-    /// The number of threads. Each has a consumer, and reads its share of `records` from the beginning.
-    #[arg(long, default_value_t = 1)]
-    threads: u64,
     /// Reads with `for_each_borrowed`.
     #[arg(long)]
     borrowed: bool,
@@ -35,12 +32,12 @@ struct Args {
     set: Vec<(String, String)>,
 }
 
-fn main() -> Result<()> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
     let args = Args::parse();
     let (start, before) = (Instant::now(), Usage::now());
-    let parts = on_threads(args.threads, async || run(&args).await)?;
+    let [records, bytes] = run(&args).await?.map(|count| count as f64);
     let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s);
-    let [records, bytes] = [0, 1].map(|at| parts.iter().map(|part| part[at]).sum::<u64>() as f64);
     let figures = serde_json::json!({
         "consumed": records,
         "bytes": bytes,
@@ -73,7 +70,7 @@ async fn count(
     mut poll: impl AsyncFnMut() -> milena::Result<Option<ConsumerRecords>>,
 ) -> Result<[u64; 2]> {
     let (mut records, mut bytes) = (0u64, 0u64);
-    while records < args.records / args.threads {
+    while records < args.records {
         let polled = poll().await.context("fetching")?.context("the consumer was closed")?;
         if args.borrowed {
             polled.for_each_borrowed(|record| {

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
-use milena_bench_programs::{Observer, Sink, Usage, on_threads, property};
+use milena_bench_programs::{Observer, Sink, Usage, property};
 
 /// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
 /// microseconds.
@@ -51,24 +51,19 @@ struct Args {
     /// Partitions to report separately.
     #[arg(long, default_value = "", value_delimiter = ',')]
     sick: Vec<String>,
-    /// The number of threads that share the producer and the records.
-    #[arg(long, default_value_t = 1)]
-    threads: u64,
     /// Takes the values from this file, piece by piece. They have no numbers then.
     #[arg(long)]
     values: Option<PathBuf>,
     /// The seconds at the start whose latencies do not count.
     #[arg(long, default_value_t = 0)]
     warm_up: u64,
-    /// Reads all metrics each second, and writes them as the text for Prometheus.
-    #[arg(long)]
-    metrics: bool,
     /// A property of the producer, key=value.
     #[arg(long = "set", short = 'X', value_parser = property)]
     set: Vec<(String, String)>,
 }
 
-fn main() -> Result<()> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
     let args = &Args::parse();
     let mut builder = Producer::builder(&args.bootstrap)
         .set("linger.ms", &args.linger.to_string())
@@ -77,28 +72,12 @@ fn main() -> Result<()> {
         builder = builder.set(key, value);
     }
     let producer = builder.build().context("building the producer")?;
-    if args.metrics {
-        let producer = producer.clone();
-        std::thread::spawn(move || {
-            loop {
-                std::hint::black_box(producer.metrics().to_prometheus());
-                std::thread::sleep(Duration::from_secs(1));
-            }
-        });
-    }
     let values = args.values.as_ref().map(std::fs::read).transpose()?.unwrap_or_default();
     let (start, before) = (Instant::now(), Usage::now());
-    let mut parts = on_threads(args.threads, async || send(args, &producer, &values, start).await)?;
+    let latencies = send(args, &producer, &values, start).await?;
     let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s);
-    let mut all = parts.pop().context("--threads must be at least 1")?;
-    for part in parts {
-        all.healthy_ones.add(part.healthy_ones)?;
-        all.sick_ones.add(part.sick_ones)?;
-        all.acknowledged += part.acknowledged;
-        all.errors += part.errors;
-    }
-    all.report(wall_s, cpu_s);
-    Ok(milena::blocking::wait(producer.close(Duration::from_secs(10)))?)
+    latencies.report(wall_s, cpu_s);
+    Ok(producer.close(Duration::from_secs(10)).await?)
 }
 
 async fn send(args: &Args, producer: &Producer, values: &[u8], start: Instant) -> Result<Latencies> {
@@ -106,7 +85,7 @@ async fn send(args: &Args, producer: &Producer, values: &[u8], start: Instant) -
     let mut observer = Observer::new(start, Latencies::new(args)?);
     let start_millis =
         SystemTime::now().duration_since(UNIX_EPOCH).context("a clock before 1970")?.as_millis() as i64;
-    for number in 0..args.records / args.threads {
+    for number in 0..args.records {
         if let Some(due) = (number * 1_000_000_000).checked_div(args.rate) {
             let due = start + Duration::from_nanos(due);
             // Tokio rounds up to the next millisecond. A further margin would make the bursts larger than those of the peers.

@@ -75,9 +75,7 @@ pub struct Serialized {
 }
 
 impl Serialized {
-    /// Public only for the benchmark, which measures a serializer without a producer.
-    #[doc(hidden)]
-    pub fn with_buffer(bytes: Vec<u8>) -> Self {
+    fn with_buffer(bytes: Vec<u8>) -> Self {
         Self { bytes, header_name: None, header_value: None }
     }
 

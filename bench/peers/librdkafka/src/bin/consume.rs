@@ -22,8 +22,6 @@ struct Args {
     partitions: i32,
     #[arg(long, default_value = "poll")]
     mode: String,
-    #[arg(long, default_value_t = 1)]
-    threads: u64,
     /// The limit of a fetch, also for one partition.
     #[arg(long)]
     fetch_bytes: Option<String>,
@@ -49,7 +47,6 @@ fn cpu_and_memory() -> (f64, i64) {
 
 /// Returns the number of records, and the bytes of their values.
 fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
-    let records = args.records / args.threads;
     let mut assignment = TopicPartitionList::new();
     for p in 0..args.partitions {
         assignment.add_partition_offset(&args.topic, p, Offset::Beginning).unwrap();
@@ -59,7 +56,7 @@ fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
         let consumer: BaseConsumer = c.create().unwrap();
         if args.group.is_some() { consumer.subscribe(&[&args.topic]) } else { consumer.assign(&assignment) }
             .unwrap();
-        while n < records {
+        while n < args.records {
             if let Some(Ok(m)) = consumer.poll(Duration::from_millis(100)) {
                 n += 1;
                 bytes += m.payload_len() as u64;
@@ -77,7 +74,7 @@ fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
                     consumer.assign(&assignment)
                 }
                 .unwrap();
-                while n < records {
+                while n < args.records {
                     let m = consumer.recv().await.unwrap();
                     n += 1;
                     bytes += m.payload_len() as u64;
@@ -113,13 +110,7 @@ fn main() {
         c.set("check.crcs", "true");
     }
     let (t, c0) = (Instant::now(), cpu_and_memory().0);
-    let (n, bytes) = std::thread::scope(|scope| {
-        let others: Vec<_> = (1..args.threads).map(|_| scope.spawn(|| read(&args, &c))).collect();
-        others
-            .into_iter()
-            .map(|other| other.join().unwrap())
-            .fold(read(&args, &c), |all, part| (all.0 + part.0, all.1 + part.1))
-    });
+    let (n, bytes) = read(&args, &c);
     let (w, (c1, rss)) = (t.elapsed().as_secs_f64(), cpu_and_memory());
     println!(
         "{{\"client\":\"librdkafka-{}\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",
