@@ -3,8 +3,9 @@
 
 Fails if a process ends early, or if a record is lost, duplicated, out of order or from an aborted transaction. It also fails if
 the replicas of a partition differ, or if a broker without a fault stops serving while another broker has one.
-DIRECTORY keeps the data, the log of each process, faults.log and samples.csv. A run of an hour also writes soak.json there, which the
-benchmarks read from docs/results. Memory is the resident memory without the pages of files, such as the program's code.
+The records are checked by `interop check-records`, so run `cargo build -p milena-interop` first.
+DIRECTORY keeps the data, the log of each process, the output of each consumer, faults.log and samples.csv.
+Memory is the resident memory without the pages of files, such as the program's code.
 """
 
 import argparse
@@ -22,6 +23,8 @@ import threading
 import time
 from pathlib import Path
 
+INTEROP = Path(__file__).resolve().parents[1] / "target" / "debug" / "interop"
+# Record N has the value N and the key N % KEYS. Aborted records have the value -1, which the checker reports as a phantom.
 KEYS = 100
 TICK_SECONDS = 0.25
 BROKERS = [1, 2, 3]
@@ -42,41 +45,15 @@ FAULTS = [
 ]
 
 
-class Reader:
-    """Counts the records of one consumer or one group. Record N has the value N and the key N % KEYS."""
-
-    def __init__(self, name, is_group):
-        self.name, self.is_group = name, is_group
-        self.seen, self.last_of_key = set(), {}
-        self.counts = collections.Counter()
-
-    def read(self, lines):
-        for line in lines:
-            if line.startswith("aborted"):
-                self.counts["aborted"] += 1
-                continue
-            number = int(line)
-            if number in self.seen:
-                self.counts["repeated"] += 1
-            elif not self.is_group and number < self.last_of_key.get(number % KEYS, -1):
-                self.counts["out of order"] += 1
-            self.seen.add(number)
-            self.last_of_key[number % KEYS] = number
-
-    def is_correct(self, sent):
-        # A member that loses its partitions reads its uncommitted records again.
-        return len(self.seen) == sent and set(self.counts) <= ({"repeated"} if self.is_group else set())
-
-
 class Soak:
     def __init__(self, milena, seconds, rate, seed):
         self.command = [milena, "--data", "data"]
         self.started_at, self.seconds = time.monotonic(), seconds
         self.records_per_tick = max(1, round(rate * TICK_SECONDS))
         self.random = random.Random(seed)
-        self.processes, self.readers, self.problems = {}, [], []
+        self.processes, self.problems = {}, []
+        self.readers = {}  # the arguments of the checker for each consumer or group
         self.samples = collections.defaultdict(list)
-        self.cluster_memory = {}  # MiB at the end of each minute
         self.addresses, self.probe_partitions = {}, {}  # for each broker
         self.sent = self.faults = self.probes = 0
 
@@ -89,12 +66,12 @@ class Soak:
     def run(self, arguments):
         return subprocess.check_output(self.command + arguments.split(), text=True, timeout=120)
 
-    def spawn(self, name, arguments):
+    def spawn(self, name, arguments, output=subprocess.PIPE):
         with open(f"{name}.log", "a") as log:
-            return subprocess.Popen(self.command + arguments.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
+            return subprocess.Popen(self.command + arguments.split(), stdin=subprocess.PIPE, stdout=output, stderr=log, text=True)
 
-    def start(self, name, arguments):
-        self.processes[name] = self.spawn(name, arguments)
+    def start(self, name, arguments, output=subprocess.PIPE):
+        self.processes[name] = self.spawn(name, arguments, output)
         return self.processes[name]
 
     def start_cluster(self):
@@ -117,9 +94,12 @@ class Soak:
             self.start_reader(f"group-{protocol}", f"{consume} -g {protocol} -X group.protocol={protocol}", members=2)
 
     def start_reader(self, name, arguments, members):
-        self.readers.append(Reader(name, is_group=members > 1))
+        # A member that loses its partitions reads its uncommitted records again.
+        self.readers[name] = ["--at-least-once"] if members > 1 else []
         for member in range(members):
-            in_background(self.readers[-1].read, self.start(f"{name}-{member}", arguments).stdout)
+            with open(f"{name}-{member}.records", "w") as output:
+                self.start(f"{name}-{member}", arguments, output)
+            self.readers[name].append(output.name)
 
     def produce(self):
         producers = [self.processes[f"produce-{topic}"] for topic in TOPICS]
@@ -139,7 +119,7 @@ class Soak:
         with open("faults.log", "w", buffering=1) as log:
             while self.is_running():
                 aborter = self.spawn("aborter", "produce -t transactional --transactional-id aborter")
-                print("aborted", file=aborter.stdin, flush=True)
+                print(-1, file=aborter.stdin, flush=True)
                 template, targets = self.random.choice(FAULTS), self.random.sample(BROKERS, 2)
                 fault, seconds = template.format(*targets), self.random.randint(2, 15)
                 faulty = [broker for place, broker in zip(["{0}", "{1}"], targets) if place in template]
@@ -174,28 +154,29 @@ class Soak:
                 for name, process in self.processes.items():
                     if process.poll() is None:
                         self.samples[name].append(resources(process.pid))
-                        if name == "cluster":
-                            self.cluster_memory[int(self.elapsed() // 60) + 1] = self.samples[name][-1][0] / 1024
                         print(int(self.elapsed()), name, *self.samples[name][-1], sep=",", file=csv)
                 time.sleep(10)
 
     def check(self):
-        deadline = time.monotonic() + 120
-        while any(len(reader.seen) < self.sent for reader in self.readers) and time.monotonic() < deadline:
-            time.sleep(1)
         print(f"{self.faults} faults, {self.probes} probes, {self.sent} records for each topic")
-        for reader in self.readers:
-            print(f"{reader.name}: {len(reader.seen)} records", dict(reader.counts) or "")
-            if not reader.is_correct(self.sent):
-                self.problems.append(f"{reader.name} got wrong records")
-        compacted = Reader("compacted", is_group=False)
-        compacted.read(self.run("consume -t compacted -e").splitlines())
-        print(f"compacted: {len(compacted.seen)} records are left")
-        if compacted.counts or set(compacted.last_of_key.values()) != set(range(self.sent - KEYS, self.sent)):
-            self.problems.append("the compacted topic has wrong records")
+        deadline = time.monotonic() + 120
+        for name, arguments in self.readers.items():
+            self.check_records(name, arguments, deadline)
+        Path("compacted.records").write_text(self.run("consume -t compacted -e"))
+        self.check_records("compacted", ["--compacted", "compacted.records"], deadline=0)
         for name, process in self.processes.items():
             if not name.startswith("produce") and process.poll() is not None:
                 self.problems.append(f"{name} ended early")
+
+    def check_records(self, name, arguments, deadline):
+        """Repeats a failed check until the deadline, because a consumer may still be catching up."""
+        command = [INTEROP, "check-records", f"--sent={self.sent}", f"--keys={KEYS}", *arguments]
+        while (result := subprocess.run(command, capture_output=True, text=True)).returncode != 0 and time.monotonic() < deadline:
+            time.sleep(1)
+        if result.returncode == 0:
+            print(f"{name}: {result.stdout.strip()}")
+        else:
+            self.problems.append(f"{name} got wrong records: {result.stderr.strip()}")
 
     def compare_replicas(self):
         """Followers must store the leader's batches unchanged. Each replica is compacted on its own, so that topic is left out."""
@@ -212,14 +193,6 @@ class Soak:
             quarters = [samples[len(samples) * n // 4:len(samples) * (n + 1) // 4] for n in range(4)]
             memory, files, threads = ([statistics.median_low(s[column] for s in q) for q in quarters if q] for column in range(3))
             print(f"{name:24} memory {memory} KiB, files {files}, threads {threads}; {samples[-1][3]} s of CPU in all")
-
-    def write_results(self):
-        if {10, 60} <= self.cluster_memory.keys():
-            figures = {f"after_{minute}_min_mb": self.cluster_memory[minute] for minute in (10, 60)}
-            run = {"case": "a cluster under faults", "client": "milena", **figures}
-            origin = f"{time.strftime('%Y-%m-%d')}, interop/soak.py --rate {self.records_per_tick / TICK_SECONDS:.0f}"
-            results = {"origin": origin, "seconds": self.seconds, "errors": self.problems, "runs": [run]}
-            Path("soak.json").write_text(json.dumps(results) + "\n")
 
     def stop(self):
         for process in reversed(self.processes.values()):
@@ -272,6 +245,8 @@ def main():
     parser.add_argument("--rate", type=int, default=200, help="records per second for each topic")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
+    if not INTEROP.exists():
+        parser.error(f"{INTEROP} is missing: run `cargo build -p milena-interop`")
     os.makedirs(options.directory)
     os.chdir(options.directory)
     os.environ.pop("MILENA_BOOTSTRAP", None)
@@ -286,7 +261,6 @@ def main():
         soak.check()
         soak.compare_replicas()
         soak.print_resources()
-        soak.write_results()
     finally:
         soak.stop()
     sys.exit("\n".join(soak.problems) or None)

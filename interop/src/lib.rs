@@ -33,6 +33,7 @@ mod ports;
 mod process;
 mod program;
 pub mod proxy;
+pub mod record_checker;
 pub mod tools;
 
 pub use clients::Client;

@@ -197,7 +197,7 @@ pub(super) const STEPS: &[Step] = &[
     Step {
         name: "soak",
         description: "A cluster on disk and its clients keep every record through an hour of random faults.",
-        preparation: BUILD_COMMAND,
+        preparation: BUILD_INTEROP,
         command: "interop/soak.py \"$MILENA\" \"$SCRATCH/soak\" --seed $SEED",
         parts: Parts::Searches(WHOLE),
     },

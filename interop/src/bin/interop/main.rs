@@ -2,6 +2,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
+mod check_records;
 mod conversations;
 mod doctor;
 mod exactly_once;
@@ -17,6 +18,7 @@ fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
+        ["check-records", arguments @ ..] => check_records::run(arguments),
         ["conversations", arguments @ ..] => conversations::run(arguments),
         ["doctor", arguments @ ..] => doctor::run(arguments),
         ["exactly-once", arguments @ ..] => exactly_once::run(arguments),
@@ -25,7 +27,7 @@ fn main() -> Result<()> {
         ["real-kafka", arguments @ ..] => real_kafka::run(arguments),
         ["share-group", arguments @ ..] => share_group::run(arguments),
         _ => bail!(
-            "name a subcommand: conversations, doctor, exactly-once, hard-worlds, mixed-group, real-kafka or share-group"
+            "name a subcommand: check-records, conversations, doctor, exactly-once, hard-worlds, mixed-group, real-kafka or share-group"
         ),
     }
 }

@@ -1,13 +1,14 @@
 //! Test steps that all clients share: the leader of a partition is killed while the client produces, and the coordinator of its group while
 //! it consumes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use milena::consumer::StartAt;
 use milena::{Admin, Consumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
+use milena_interop::record_checker::{DeliverySemantics, ReadHistory, SendStatus};
 use milena_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use milena_protocol::{ApiKey, Decoder, Message as _, decode_response_header, encode_request};
@@ -84,23 +85,15 @@ pub(crate) type Placed = BTreeMap<(i32, i64), usize>;
 
 /// Checks that each number up to `NUMBERS` exists once, and that each partition has the original order.
 pub(crate) async fn read_all_numbers_once(bootstrap: &str, topic: &str) -> Result<Placed> {
-    let mut placed = Placed::new();
+    let (mut placed, mut history) = (Placed::new(), ReadHistory::default());
     for (partition, records) in read_topic(bootstrap, topic).await? {
-        let mut before = None;
         for record in records {
             let number: usize = std::str::from_utf8(&record.value.context("the value is null")?)?.parse()?;
-            ensure!(
-                before.is_none_or(|before| before < number),
-                "wrong order in partition {partition}: {number} after {before:?}"
-            );
-            before = Some(number);
+            history.add_ordered(&partition.to_string(), number);
             placed.insert((partition, record.offset), number);
         }
     }
-    let numbers: BTreeSet<usize> = placed.values().copied().collect();
-    let missing: Vec<usize> = (0..NUMBERS).filter(|number| !numbers.contains(number)).collect();
-    ensure!(missing.is_empty(), "missing records: {missing:?}");
-    assert_eq!(placed.len(), NUMBERS, "there are duplicates");
+    history.check([(0..NUMBERS, SendStatus::Acknowledged)], DeliverySemantics::ExactlyOnce).into_result()?;
     Ok(placed)
 }
 

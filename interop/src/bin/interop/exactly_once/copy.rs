@@ -30,6 +30,7 @@ pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
         // Above, the member's transaction timed out. This time, its next instance aborts it.
         copiers.start(library)?;
         copiers.wait_for_progress(&mut readers, count()).await?;
+        readers.check()?;
     }
     copiers.running.clear();
     let summary = readers.finish(&bootstrap).await?;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use milena::{Producer, Record};
 use milena_interop::Program;
+use milena_interop::record_checker::{DeliverySemantics, ReadHistory, RecordReport, SendStatus};
 use tokio::time::interval;
 
 use super::OUTPUT;
@@ -16,7 +17,7 @@ use crate::support::{Library, PARTITIONS, TIMEOUT};
 const END: &str = "END";
 
 /// Which records form one series of values.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Series {
     /// Those of a partition, from 0.
     Partition,
@@ -32,49 +33,69 @@ pub(crate) struct ReadCounts {
     ends: i32,
 }
 
-impl ReadCounts {
-    fn add(&mut self, series: Series, line: &str) -> Result<()> {
+/// What one consumer has read.
+struct OutputHistory {
+    series: Series,
+    counts: ReadCounts,
+    /// The name of the series and the value of each record.
+    values: ReadHistory<(String, i64)>,
+}
+
+impl OutputHistory {
+    fn new(series: Series) -> Self {
+        Self { series, counts: ReadCounts::default(), values: ReadHistory::default() }
+    }
+
+    fn add(&mut self, line: &str) -> Result<()> {
         let [partition, key, value] = line.split(' ').collect::<Vec<_>>()[..] else {
             bail!("expected three words")
         };
         if key == END {
-            self.ends += 1;
+            self.counts.ends += 1;
             return Ok(());
         }
-        let of_partition = &mut self.by_partition[partition.parse::<usize>()?];
-        let of_key = self.by_key.entry(key.to_owned()).or_default();
-        let expected = match series {
-            Series::Partition => *of_partition,
-            Series::Key => *of_key + 1,
-        };
-        ensure!(value.parse() == Ok(expected), "expected the value {expected}");
-        *of_partition += 1;
-        *of_key += 1;
+        self.counts.by_partition[partition.parse::<usize>()?] += 1;
+        *self.counts.by_key.entry(key.to_owned()).or_default() += 1;
+        let series = if self.series == Series::Key { key } else { partition };
+        self.values.add_ordered(series, (series.to_owned(), value.parse()?));
         Ok(())
+    }
+
+    /// The values of a series are committed in order, so each value below the highest one that was read must have been read as well.
+    fn check(&self) -> RecordReport<(String, i64)> {
+        let first = i64::from(self.series == Series::Key);
+        let sends = self.values.highest_records().map(|(series, last)| {
+            ((first..=*last).map(|value| (series.clone(), value)), SendStatus::Acknowledged)
+        });
+        self.values.check(sends, DeliverySemantics::ExactlyOnce)
     }
 }
 
 pub(crate) struct Readers {
-    series: Series,
-    readers: Vec<(Library, Program, ReadCounts)>,
+    readers: [(Library, Program, OutputHistory); 2],
 }
 
 impl Readers {
     pub(crate) fn start(bootstrap: &str, series: Series) -> Result<Self> {
         let start = |library: Library| {
-            Ok((library, library.start(&["read", bootstrap, OUTPUT])?, ReadCounts::default()))
+            anyhow::Ok((library, library.start(&["read", bootstrap, OUTPUT])?, OutputHistory::new(series)))
         };
-        Ok(Self {
-            series,
-            readers: [Library::Milena, Library::Java].into_iter().map(start).collect::<Result<_>>()?,
-        })
+        Ok(Self { readers: [start(Library::Milena)?, start(Library::Java)?] })
     }
 
     pub(crate) fn counts(&self) -> &ReadCounts {
-        &self.readers[0].2
+        &self.readers[0].2.counts
     }
 
-    /// Checks the output until `is_done` is true for both readers.
+    /// Checks the output that was read so far.
+    pub(crate) fn check(&self) -> Result<()> {
+        for (library, _, history) in &self.readers {
+            history.check().into_result().with_context(|| format!("{library:?} has read wrong records"))?;
+        }
+        Ok(())
+    }
+
+    /// Reads the output until `is_done` is true for both readers.
     pub(crate) async fn read_until(
         &mut self,
         mut is_done: impl FnMut(&ReadCounts) -> Result<bool>,
@@ -82,17 +103,14 @@ impl Readers {
         let (started_at, mut ticks) = (Instant::now(), interval(Duration::from_millis(50)));
         loop {
             let mut are_done = true;
-            for (library, program, counts) in &mut self.readers {
+            for (library, program, history) in &mut self.readers {
                 for line in program.available_lines()? {
-                    counts
-                        .add(self.series, &line)
-                        .with_context(|| format!("{library:?} has read `{line}`"))?;
+                    history.add(&line).with_context(|| format!("{library:?} has read `{line}`"))?;
                 }
-                are_done &= is_done(counts)?;
-                ensure!(
-                    are_done || started_at.elapsed() < TIMEOUT,
-                    "timed out: {library:?} has read {counts:?}"
-                );
+                are_done &= is_done(&history.counts)?;
+                if !are_done && started_at.elapsed() >= TIMEOUT {
+                    bail!("timed out: {library:?} has read {:?}; {}", history.counts, history.check());
+                }
             }
             if are_done {
                 return Ok(());
@@ -108,7 +126,11 @@ impl Readers {
             producer.send(Record::to(OUTPUT).partition(partition).key(END).value("0")).await?.await?;
         }
         self.read_until(|counts| Ok(counts.ends == PARTITIONS)).await?;
-        ensure!(self.readers[0].2 == self.readers[1].2, "the readers have read different records");
+        self.check()?;
+        ensure!(
+            self.readers[0].2.counts == self.readers[1].2.counts,
+            "the readers have read different records"
+        );
         let (mut consumer, mut written, mut ends) =
             (from_beginning(bootstrap, OUTPUT, "read_uncommitted")?, 0, 0);
         while ends < i64::from(PARTITIONS) {
@@ -122,19 +144,14 @@ impl Readers {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn repeated_and_missing_values_are_errors() {
-        let is_valid = |series, lines: &[&str]| {
-            let mut counts = ReadCounts::default();
-            lines.iter().all(|line| counts.add(series, line).is_ok())
-        };
-        assert!(is_valid(Series::Partition, &["0 a 0", "1 a 0", "0 b 1"]));
-        assert!(!is_valid(Series::Partition, &["0 a 0", "0 b 0"]));
-        assert!(is_valid(Series::Key, &["0 a 1", "0 b 1", "0 a 2"]));
-        assert!(!is_valid(Series::Key, &["0 a 1", "0 a 3"]));
-    }
+#[test]
+fn repeated_and_missing_values_are_errors() {
+    let is_valid = |series, lines: &[&str]| {
+        let mut history = OutputHistory::new(series);
+        lines.iter().all(|line| history.add(line).is_ok()) && history.check().into_result().is_ok()
+    };
+    assert!(is_valid(Series::Partition, &["0 a 0", "1 a 0", "0 b 1"]));
+    assert!(!is_valid(Series::Partition, &["0 a 0", "0 b 0"]));
+    assert!(is_valid(Series::Key, &["0 a 1", "0 b 1", "0 a 2"]));
+    assert!(!is_valid(Series::Key, &["0 a 1", "0 a 3"]));
 }

@@ -38,6 +38,7 @@ pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
             streams = start()?;
         }
         wait_for_words(&mut readers, &mut streams, words).await?;
+        readers.check()?;
         brokers.restart(broker).await?;
     }
     streams.finish()?;

@@ -1,19 +1,17 @@
 //! [`RunHistory`]: what the programs of a run have reported, and the [`Figures`] that follow from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use anyhow::{Context as _, Result, bail};
+use milena_interop::record_checker::{DeliverySemantics, ReadHistory, RecordReport, SendStatus};
 
-/// The result of one client in one world. Less is better.
+/// The result of one client in one world. Less is better. [`RecordReport`] defines the first four figures.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Figures {
-    /// Records that are acknowledged but not in the log, or committed by a group but not handled. Also the rest of half a transaction.
     pub(super) lost: usize,
     pub(super) doubled: usize,
-    /// Records that follow a later record of their partition.
     pub(super) reordered: usize,
-    /// Records that are in the log, although the client has reported them as aborted or not written.
     pub(super) phantom: usize,
     /// Records with an error.
     pub(super) failed: usize,
@@ -26,24 +24,15 @@ pub(super) struct Figures {
     pub(super) kilobytes: usize,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum SendResult {
-    Acknowledged,
-    MaybeWritten,
-    NotWritten,
-    AbortedOnPurpose,
-}
-
 #[derive(Default)]
 pub(super) struct RunHistory {
     /// The results of single records, or of transactions.
-    results: Vec<(Range<usize>, SendResult)>,
-    /// The partitions and numbers of the records that each process has read, in its order.
-    reads: BTreeMap<usize, Vec<(i32, usize)>>,
+    results: Vec<(Range<usize>, SendStatus)>,
+    /// The numbers of the records that were sent, and have no result yet.
+    pub(super) in_flight: BTreeSet<usize>,
+    pub(super) reads: ReadHistory<usize>,
+    pub(super) failed_records: usize,
     restarts: usize,
-    /// The numbers of the records that any process has read.
-    pub(super) read_numbers: BTreeSet<usize>,
-    pub(super) records_with_result: usize,
     pub(super) first_error: Option<String>,
 }
 
@@ -58,7 +47,7 @@ impl RunHistory {
                 .and_then(|word| word.parse::<usize>().ok())
                 .with_context(|| format!("invalid line: {line}"))
         };
-        let result = match kind {
+        let status = match kind {
             "ready" | "closed" => return Ok(()),
             "restarted" => {
                 self.restarts += 1;
@@ -66,64 +55,46 @@ impl RunHistory {
                 return Ok(());
             }
             "record" => {
-                let (partition, number) = (number()?.try_into()?, number()?);
-                self.reads.entry(process).or_default().push((partition, number));
-                self.read_numbers.insert(number);
+                let (partition, number) = (number()?, number()?);
+                self.reads.add_ordered(&format!("{process} {partition}"), number);
                 return Ok(());
             }
-            "ok" => SendResult::Acknowledged,
-            "failed" => SendResult::MaybeWritten,
-            "refused" => SendResult::NotWritten,
-            "aborted" => SendResult::AbortedOnPurpose,
+            "ok" => SendStatus::Acknowledged,
+            "failed" => SendStatus::InDoubt,
+            "refused" | "aborted" => SendStatus::NotWritten,
             _ => bail!("invalid line: {line}"),
         };
         let (first, count) = (number()?, number()?);
-        if matches!(result, SendResult::MaybeWritten | SendResult::NotWritten) {
+        if matches!(kind, "failed" | "refused") {
+            self.failed_records += count;
             self.first_error.get_or_insert_with(|| line.to_owned());
         }
-        self.results.push((first..first + count, result));
-        self.records_with_result += count;
+        self.results.push((first..first + count, status));
+        (first..first + count).for_each(|number| _ = self.in_flight.remove(&number));
         Ok(())
     }
 
-    /// The topic was deleted, so the records so far are in no log.
-    pub(super) fn forget_results(&mut self) {
-        self.results.clear();
+    /// The topic was deleted, so the records that have a result by now may be missing.
+    pub(super) fn excuse_deleted_records(&mut self) {
+        self.results.iter_mut().for_each(|(_, status)| *status = SendStatus::Optional);
     }
 
-    /// Returns the figures that are about records.
-    pub(super) fn figures(&self) -> Figures {
-        let mut copies: Vec<usize> = Vec::new();
-        for &(_, number) in self.reads.values().flatten() {
-            copies.resize(copies.len().max(number + 1), 0);
-            copies[number] += 1;
-        }
-        let doubled = copies.iter().map(|count| count.saturating_sub(1)).sum();
-        let mut figures = Figures { doubled, restarts: self.restarts, ..Figures::default() };
-        for (numbers, result) in &self.results {
-            let present =
-                numbers.clone().filter(|&number| copies.get(number).is_some_and(|&count| count > 0)).count();
-            match result {
-                SendResult::MaybeWritten if present == 0 => {}
-                SendResult::Acknowledged | SendResult::MaybeWritten => {
-                    figures.lost += numbers.len() - present;
-                }
-                SendResult::NotWritten | SendResult::AbortedOnPurpose => figures.phantom += present,
-            }
-            if matches!(result, SendResult::MaybeWritten | SendResult::NotWritten) {
-                figures.failed += numbers.len();
-            }
-        }
-        for records in self.reads.values() {
-            let mut highest = BTreeMap::new();
-            for &(partition, number) in records {
-                let highest = highest.entry(partition).or_insert(number);
-                // A step back to a record with two copies is a repeat, which counts as doubled.
-                figures.reordered += usize::from(number < *highest && copies[number] == 1);
-                *highest = number.max(*highest);
-            }
-        }
-        figures
+    /// Returns the figures that are about records, and the report that names these records.
+    pub(super) fn figures(&self) -> (Figures, RecordReport<usize>) {
+        let in_flight = self.in_flight.iter().map(|&number| (number..number + 1, SendStatus::Optional));
+        // Duplicates count in all worlds, because we compare them with those of the other client even where the settings allow them.
+        let report =
+            self.reads.check(self.results.iter().cloned().chain(in_flight), DeliverySemantics::ExactlyOnce);
+        let figures = Figures {
+            lost: report.lost.len(),
+            doubled: report.doubled.len(),
+            reordered: report.reordered.len(),
+            phantom: report.phantom.len(),
+            failed: self.failed_records,
+            restarts: self.restarts,
+            ..Figures::default()
+        };
+        (figures, report)
     }
 }
 
@@ -137,7 +108,7 @@ mod tests {
         for (process, lines) in processes.iter().enumerate() {
             lines.split(", ").for_each(|line| history.add_line(process, line).unwrap());
         }
-        history.figures()
+        history.figures().0
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! rdkafka package beside librdkafka, with the same settings. Prints a table, and fails where ours is worse. `--help` has the options.
 //!
 //! Start with `catalog`, which has the worlds. `play` leads one client through one world, and librdkafka then reads the log. `history`
-//! counts the defects, and `verdict` compares them. docs/dev/hard-worlds.md has the table of the last run.
+//! has the record checker count the defects, and `verdict` compares them. docs/dev/hard-worlds.md has the table of the last run.
 
 mod catalog;
 mod client;
@@ -148,12 +148,8 @@ impl ComparisonCase<'_> {
             let result = WorldRun::play(world, client, environment).context(client.name())?;
             let remark = result.remark.map(|remark| format!(" ({remark})")).unwrap_or_default();
             let (figures, kilobytes) = (describe(&result.figures), result.figures.kilobytes);
-            eprintln!(
-                "{:40} {:10} {} records, {kilobytes} kB, {figures}{remark}",
-                world.name,
-                client.name(),
-                result.records
-            );
+            let (name, report) = (client.name(), result.report);
+            eprintln!("{:40} {name:10} {kilobytes} kB, {figures}{remark}; {report}", world.name);
             anyhow::Ok(result.figures)
         };
         let [ours, theirs] = thread::scope(|scope| {

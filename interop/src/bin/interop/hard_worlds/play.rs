@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context as _, Result, ensure};
 use milena_interop::Program;
 use milena_interop::proxy::{ListenOptions, Proxy};
+use milena_interop::record_checker::RecordReport;
 
 use super::client::{ClientKind, Launcher};
 use super::cluster::{Cluster, FaultBarrier};
@@ -35,7 +36,7 @@ pub(super) struct RunEnvironment<'a> {
 
 pub(super) struct RunResult {
     pub(super) figures: Figures,
-    pub(super) records: usize,
+    pub(super) report: RecordReport<usize>,
     /// The first error of the client, or its last output before a stall.
     pub(super) remark: Option<String>,
 }
@@ -116,14 +117,15 @@ impl<'a> WorldRun<'a> {
             let (reader, id) = (launcher.start_reader(output_topic, &cluster.bootstrap())?, next_id());
             reader.finish()?.iter().try_for_each(|line| self.history.add_line(id, line))?;
         }
+        let (figures, report) = self.history.figures();
         let figures = Figures {
             stalled: stall.is_some().into(),
             seconds,
             kilobytes: self.proxy.carried_bytes() / 1000,
-            ..self.history.figures()
+            ..figures
         };
         let remark = stall.map(|stall| stall.0).or(self.history.first_error);
-        Ok(RunResult { figures, records: self.sent_records, remark })
+        Ok(RunResult { figures, report, remark })
     }
 
     fn play_steps(&mut self) -> Result<()> {
@@ -191,7 +193,7 @@ impl<'a> WorldRun<'a> {
             Step::RecreateTopic(partitions) => {
                 cluster.delete_topic(&self.topic)?;
                 cluster.create_topic(&self.topic, TopicLayout { partitions, ..self.world.topic })?;
-                self.history.forget_results();
+                self.history.excuse_deleted_records();
             }
         }
         Ok(())
@@ -225,6 +227,7 @@ impl<'a> WorldRun<'a> {
             timestamp: if burst.is_old { old_timestamp } else { 0 },
         };
         self.program(if has_group { FEEDER } else { 0 })?.write(&format!("{command}\n"));
+        self.history.in_flight.extend(command.numbers);
         self.sent_records += burst.count;
         self.sent_bursts += 1;
         self.has_open_transaction = self.world.role == Role::Transact;
@@ -241,13 +244,9 @@ impl<'a> WorldRun<'a> {
 
     fn await_results(&mut self) -> Result<()> {
         self.end_transaction()?;
-        self.wait_until("the results", |run| run.history.records_with_result >= run.sent_records)?;
+        self.wait_until("the results", |run| run.history.in_flight.is_empty())?;
         if self.world.role.has_group() {
-            ensure!(
-                self.history.figures().failed == 0,
-                "the input has failed: {:?}",
-                self.history.first_error
-            );
+            ensure!(self.history.failed_records == 0, "the input has failed: {:?}", self.history.first_error);
             let (cluster, sent) = (self.environment.cluster, i64::try_from(self.sent_records)?);
             self.wait_until("the commits", |run| cluster.committed_records(&run.topic) >= Some(sent))?;
         }
@@ -257,9 +256,9 @@ impl<'a> WorldRun<'a> {
     fn wait_until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<()> {
         let mut deadline = Instant::now() + STALL_TIMEOUT;
         loop {
-            let read_before = self.history.read_numbers.len();
+            let read_before = self.history.reads.record_count();
             let has_crash = self.read_output()?;
-            if self.history.read_numbers.len() > read_before {
+            if self.history.reads.record_count() > read_before {
                 deadline = Instant::now() + STALL_TIMEOUT;
             }
             if !has_crash && is_done(self) {

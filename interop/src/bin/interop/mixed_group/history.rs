@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use anyhow::{Result, bail, ensure};
+use milena_interop::record_checker::ReadHistory;
 
 /// What all members have reported so far.
 #[derive(Default)]
@@ -24,8 +25,7 @@ pub(crate) struct GroupHistory {
     /// The last commit, by generation and partition.
     commits: BTreeMap<(i64, i64), i64>,
     /// Partition and offset of the consumed records.
-    consumed: BTreeSet<(i64, i64)>,
-    repeats: usize,
+    pub(crate) consumed: ReadHistory<(i64, i64)>,
     commit_count: usize,
 }
 
@@ -51,7 +51,7 @@ impl GroupHistory {
                 };
                 let expected = position.replace(offset + 1).unwrap_or(offset);
                 ensure!(offset <= expected, "the member skipped offset {expected}");
-                self.repeats += usize::from(!self.consumed.insert((partition, offset)));
+                self.consumed.add_ordered(&format!("{member} {partition}"), (partition, offset));
             }
             ("committed", &[generation, after, partition, offset])
                 if generation == after && generation > 0 =>
@@ -87,21 +87,12 @@ impl GroupHistory {
         commits
             .any(|(key, committed)| key.1 == partition && *committed >= offset && self.owners[key] == member)
     }
-
-    /// Checks that all records of a partition before `end` were consumed.
-    pub(crate) fn check_consumed(&self, partition: i64, end: i64) -> Result<()> {
-        match (0..end).find(|offset| !self.consumed.contains(&(partition, *offset))) {
-            Some(offset) => bail!("no member consumed offset {offset} of partition {partition}"),
-            None => Ok(()),
-        }
-    }
 }
 
 impl fmt::Display for GroupHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let generations = self.owners.keys().map(|(generation, _)| generation).collect::<BTreeSet<_>>().len();
-        let (records, repeats, commits) = (self.consumed.len(), self.repeats, self.commit_count);
-        write!(f, "{records} records, {repeats} redelivered, {commits} commits, {generations} generations")
+        write!(f, "{} commits, {generations} generations", self.commit_count)
     }
 }
 
@@ -118,13 +109,12 @@ mod tests {
             ("a", "consumed 0 2 2", "skipped offset 1"),
             ("a", "consumed 0 1 7", "wrong value"),
             ("a", "committed 1 1 0 0", "goes back"),
-            ("b", "assigned 2 0", "no member consumed offset 1"),
         ] {
             let mut history = GroupHistory::default();
             for valid in ["assigned 1 0", "consumed 0 0 0", "committed 1 1 0 1"] {
                 history.add("a", valid).unwrap();
             }
-            let error = history.add(member, line).and_then(|()| history.check_consumed(0, 2)).unwrap_err();
+            let error = history.add(member, line).unwrap_err();
             assert!(error.to_string().contains(fault), "{line}: {error}");
         }
     }

@@ -5,8 +5,8 @@
 //! list such as `range,consumer,range`, the members return with the next protocol: a rolling upgrade and downgrade.
 //!
 //! Each member is killed in turn, together with a broker; every second time that is the coordinator. Records arrive all the time.
-//! `history` checks that each record is consumed, that no member skips one, that no partition has two owners in a generation, and that
-//! no commit goes back within a generation.
+//! The record checker verifies that each record is consumed. `history` checks that no member skips one, that no partition has two owners
+//! in a generation, and that no commit goes back within a generation.
 
 mod history;
 mod members;
@@ -17,10 +17,13 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, bail, ensure};
 use milena::Admin;
 use milena::admin::GroupType;
+use milena_interop::record_checker::{DeliverySemantics, RecordReport};
 use tokio::sync::watch;
 
 use self::members::Members;
-use crate::support::{BROKERS, Brokers, Library, PARTITIONS, TIMEOUT, start_input, wait_for_replicas};
+use crate::support::{
+    BROKERS, Brokers, Library, PARTITIONS, TIMEOUT, input_sends, start_input, wait_for_replicas,
+};
 
 const CASES: [(&str, &[&str]); 3] = [
     (
@@ -47,8 +50,10 @@ pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
             let started_at = Instant::now();
             let mut case = Case::new(&brokers, protocols.replace(',', "-")).await?;
             let outcome = case.run(&protocols.split(',').collect::<Vec<_>>()).await;
-            outcome.with_context(|| format!("{cluster} {protocols} failed{}", case.members.tails()))?;
-            println!("{cluster} {protocols}: ok in {:.0?}: {}", started_at.elapsed(), case.members.history);
+            let report =
+                outcome.with_context(|| format!("{cluster} {protocols} failed{}", case.members.tails()))?;
+            let history = &case.members.history;
+            println!("{cluster} {protocols}: ok in {:.0?}: {report}, {history}", started_at.elapsed());
         }
     }
     Ok(())
@@ -72,7 +77,7 @@ impl<'a> Case<'a> {
         Ok(Self { brokers, admin, name, members: Members::default(), sent })
     }
 
-    async fn run(&mut self, protocols: &[&str]) -> Result<()> {
+    async fn run(&mut self, protocols: &[&str]) -> Result<RecordReport<(i64, i64)>> {
         for library in Library::ALL {
             self.start_member(library, protocols[0])?;
         }
@@ -92,7 +97,8 @@ impl<'a> Case<'a> {
             self.check_coordinator(protocol, end).await?;
         }
         self.members.read_output()?;
-        (0..PARTITIONS).try_for_each(|partition| self.members.history.check_consumed(partition.into(), end))
+        let sends = input_sends(end, *self.sent.borrow());
+        self.members.history.consumed.check(sends, DeliverySemantics::AtLeastOnce).into_result()
     }
 
     fn start_member(&mut self, library: Library, protocol: &str) -> Result<()> {

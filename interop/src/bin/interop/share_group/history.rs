@@ -1,19 +1,20 @@
-//! [`QueueHistory`]: checks the output of the workers.
+//! [`QueueHistory`]: collects the output of the workers.
 //!
 //! A line is `EVENT PARTITION OFFSET VALUE`. A worker prints `accept`, `reject` or `release` before it acknowledges a record, and
 //! `confirmed` when the broker has saved an accept or a reject. After any input, it prints `hold` for its next records, and hangs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::{Result, bail, ensure};
+use milena_interop::record_checker::ReadHistory;
 
 use crate::support::Library;
 
 #[derive(Default)]
 pub(crate) struct QueueHistory {
     /// The partitions and offsets that were accepted or rejected.
-    processed: BTreeSet<(i32, i64)>,
-    confirmed: BTreeSet<(i32, i64)>,
+    pub(crate) processed: ReadHistory<(i64, i64)>,
+    pub(crate) confirmed: ReadHistory<(i64, i64)>,
     pub(crate) counts: BTreeMap<Library, BTreeMap<String, usize>>,
 }
 
@@ -25,10 +26,8 @@ impl QueueHistory {
         ensure!(offset == value, "{library:?}: wrong value in `{line}`");
         let record = (partition.parse()?, offset.parse()?);
         match event {
-            "accept" | "reject" => _ = self.processed.insert(record),
-            "confirmed" => {
-                ensure!(self.confirmed.insert(record), "{library:?}: {record:?} was settled twice");
-            }
+            "accept" | "reject" => self.processed.add_unordered(record),
+            "confirmed" => self.confirmed.add_unordered(record),
             _ => {}
         }
         *self.counts.entry(library).or_default().entry(event.to_owned()).or_default() += 1;
@@ -38,20 +37,4 @@ impl QueueHistory {
     pub(crate) fn count(&self, library: Library, event: &str) -> usize {
         self.counts.get(&library).and_then(|counts| counts.get(event)).copied().unwrap_or(0)
     }
-
-    /// Returns the first offset of a partition that was neither accepted nor rejected.
-    pub(crate) fn first_missing(&self, partition: i32) -> i64 {
-        (0..i64::MAX).take_while(|offset| self.processed.contains(&(partition, *offset))).count() as i64
-    }
-}
-
-#[test]
-fn lost_and_twice_settled_records_are_found() -> Result<()> {
-    let mut history = QueueHistory::default();
-    for line in ["accept 0 0 0", "confirmed 0 0 0", "release 0 1 1", "hold 0 1 1", "reject 0 2 2"] {
-        history.add(Library::Java, line)?;
-    }
-    assert_eq!(history.first_missing(0), 1);
-    assert!(history.add(Library::Milena, "confirmed 0 0 0").is_err());
-    Ok(())
 }

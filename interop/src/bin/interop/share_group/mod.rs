@@ -16,10 +16,11 @@ use anyhow::{Context as _, Result, ensure};
 use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::{Admin, TopicPartition};
 use milena_interop::Program;
+use milena_interop::record_checker::{DeliverySemantics, RecordReport};
 use tokio::sync::watch;
 
 use self::history::QueueHistory;
-use crate::support::{Brokers, Library, PARTITIONS, TIMEOUT, start_input, wait_for_replicas};
+use crate::support::{Brokers, Library, PARTITIONS, TIMEOUT, input_sends, start_input, wait_for_replicas};
 
 /// The name of the group and of the topic.
 const NAME: &str = "queue";
@@ -35,21 +36,12 @@ pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
     };
     for cluster in clusters {
         let (started_at, mut case) = (Instant::now(), QueueCase::start(cluster).await?);
-        let end = case.run().await.with_context(|| {
+        let report = case.run().await.with_context(|| {
             let tails =
                 case.workers.iter().map(|(library, worker)| format!("\n{library:?}:\n{}", worker.tail()));
-            format!(
-                "{cluster} failed; first missing offsets: {:?}{}",
-                case.first_missing(),
-                String::from_iter(tails)
-            )
+            format!("{cluster} failed; {}{}", case.check_processed(), String::from_iter(tails))
         })?;
-        let records = end * i64::from(PARTITIONS);
-        println!(
-            "{cluster}: ok in {:.0?}: none of {records} records is lost: {:?}",
-            started_at.elapsed(),
-            case.history.counts
-        );
+        println!("{cluster}: ok in {:.0?}: {report}: {:?}", started_at.elapsed(), case.history.counts);
     }
     Ok(())
 }
@@ -60,6 +52,8 @@ struct QueueCase {
     admin: Admin,
     /// The number of records sent to each partition.
     sent: watch::Receiver<i64>,
+    /// The records below this offset must be processed in each partition.
+    end: i64,
     brokers: Brokers,
 }
 
@@ -72,13 +66,12 @@ impl QueueCase {
             .set("share.auto.offset.reset", "earliest");
         admin.incremental_alter_configs([earliest]).await?.one()?;
         let sent = start_input(&brokers.bootstrap(), NAME).await?;
-        Ok(Self { workers: BTreeMap::new(), history: QueueHistory::default(), admin, sent, brokers })
+        Ok(Self { workers: BTreeMap::new(), history: QueueHistory::default(), admin, sent, end: 0, brokers })
     }
 
-    /// Returns the offset up to which all partitions were checked.
-    async fn run(&mut self) -> Result<i64> {
+    async fn run(&mut self) -> Result<RecordReport<(i64, i64)>> {
         LIBRARIES.into_iter().try_for_each(|library| self.start_worker(library))?;
-        let mut end = self.wait_for_progress().await?;
+        self.wait_for_progress().await?;
         for topic in COORDINATOR_TOPICS {
             for library in LIBRARIES {
                 wait_for_replicas(&self.admin, &[NAME, COORDINATOR_TOPICS[0], COORDINATOR_TOPICS[1]]).await?;
@@ -89,11 +82,11 @@ impl QueueCase {
                 self.wait_for_progress().await?;
                 self.start_worker(library)?;
                 self.brokers.restart(broker).await?;
-                end = self.wait_for_progress().await?;
+                self.wait_for_progress().await?;
             }
         }
-        self.wait_until("the start offsets", async |case| case.has_saved(end).await.unwrap_or(false)).await?;
-        Ok(end)
+        self.wait_until("the start offsets", async |case| case.has_saved().await.unwrap_or(false)).await?;
+        self.check_processed().into_result()
     }
 
     fn start_worker(&mut self, library: Library) -> Result<()> {
@@ -112,8 +105,8 @@ impl QueueCase {
         lines.iter().try_for_each(|line| self.history.add(library, line))
     }
 
-    /// Waits until each worker has settled records, and all records up to an offset that is not sent yet are processed. Returns that offset.
-    async fn wait_for_progress(&mut self) -> Result<i64> {
+    /// Waits until each worker has settled records, and all records up to an offset that is not sent yet are processed.
+    async fn wait_for_progress(&mut self) -> Result<()> {
         for library in Vec::from_iter(self.workers.keys().copied()) {
             let before = self.history.count(library, "confirmed");
             self.wait_until("a worker to settle records", async |case| {
@@ -121,20 +114,23 @@ impl QueueCase {
             })
             .await?;
         }
-        let end = *self.sent.borrow() + 10;
-        self.wait_until("all records", async |case| case.first_missing().iter().all(|offset| *offset >= end))
-            .await?;
-        Ok(end)
+        self.end = *self.sent.borrow() + 10;
+        self.wait_until("all records", async |case| case.check_processed().lost.is_empty()).await
     }
 
-    fn first_missing(&self) -> Vec<i64> {
-        (0..PARTITIONS).map(|partition| self.history.first_missing(partition)).collect()
+    /// A record is redelivered if its acknowledgement was not saved, so the workers may process it more than once.
+    fn check_processed(&self) -> RecordReport<(i64, i64)> {
+        self.history
+            .processed
+            .check(input_sends(self.end, *self.sent.borrow()), DeliverySemantics::AtLeastOnce)
     }
 
-    async fn has_saved(&self, end: i64) -> Result<bool> {
+    async fn has_saved(&self) -> Result<bool> {
         let offsets = self.admin.list_share_group_offsets([NAME]).await?.one()?;
         Ok((0..PARTITIONS).all(|partition| {
-            offsets.get(&TopicPartition::new(NAME, partition)).is_some_and(|saved| saved.start_offset >= end)
+            offsets
+                .get(&TopicPartition::new(NAME, partition))
+                .is_some_and(|saved| saved.start_offset >= self.end)
         }))
     }
 
@@ -147,6 +143,9 @@ impl QueueCase {
                 worker.available_lines()?.iter().try_for_each(|line| self.history.add(*library, line))?;
             }
         }
-        Ok(())
+        // A kill can swallow a confirmation, so none is required. But the broker must never confirm a record twice.
+        let sends = input_sends(0, *self.sent.borrow());
+        let confirmations = self.history.confirmed.check(sends, DeliverySemantics::ExactlyOnce);
+        confirmations.into_result().map(drop).context("wrong confirmations")
     }
 }

@@ -3,11 +3,13 @@
 mod brokers;
 mod library;
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use milena::admin::NewTopic;
 use milena::{Admin, Producer, Record};
+use milena_interop::record_checker::SendStatus;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -34,6 +36,15 @@ pub(crate) async fn start_input(bootstrap: &str, topic: &str) -> Result<watch::R
     let producing = produce(Producer::builder(bootstrap).build()?, topic.to_owned(), count);
     tokio::spawn(async { producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}")) });
     Ok(sent)
+}
+
+/// Returns the partitions and offsets of the input for the record checker. The records below the offset `end` are required. The later
+/// ones, up to the offset `sent` that the producer has reached, may still be in flight.
+pub(crate) fn input_sends(end: i64, sent: i64) -> [(Vec<(i64, i64)>, SendStatus); 2] {
+    let records = |offsets: Range<i64>| {
+        offsets.flat_map(|offset| (0..PARTITIONS.into()).map(move |partition| (partition, offset))).collect()
+    };
+    [(records(0..end), SendStatus::Acknowledged), (records(end..sent + 1), SendStatus::Optional)]
 }
 
 /// Waits until all replicas of the topics are in sync. Returns the leader of the first partition of the first topic.
