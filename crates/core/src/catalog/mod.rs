@@ -180,12 +180,18 @@ fn unknown(name: &str) -> ConfigError {
         None if name.len() > 32 && !name.contains(['.', '_', '-']) => {
             ConfigError::Unknown { key: "[hidden]".to_owned(), suggestion: None }
         }
-        None => {
-            let nearest = CatalogEntry::all().map(|entry| (distance(name, entry.name), entry.name)).min();
-            let suggestion = nearest.filter(|(distance, _)| *distance <= 3).map(|(_, name)| name);
-            ConfigError::Unknown { key, suggestion }
-        }
+        None => ConfigError::Unknown { key, suggestion: most_similar_name(name) },
     }
+}
+
+/// Returns the setting that `name` is probably a misspelling of.
+fn most_similar_name(name: &str) -> Option<&'static str> {
+    const MAX_DISTANCE: usize = 3;
+    let length = name.chars().count();
+    // The distance is at least the difference of the lengths, so most names need no comparison.
+    let candidates = CatalogEntry::all().filter(|entry| entry.name.len().abs_diff(length) <= MAX_DISTANCE);
+    let (distance, nearest) = candidates.map(|entry| (distance(name, entry.name), entry.name)).min()?;
+    (distance <= MAX_DISTANCE).then_some(nearest)
 }
 
 /// Whether this Java class passes bytes or text on unchanged.
