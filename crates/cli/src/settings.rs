@@ -238,6 +238,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(windows, ignore = "needs Unix: the colon of a drive is taken for a key")]
     fn values_come_from_files_and_the_environment() {
         let temporary = tempfile::tempdir().unwrap();
         fs::write(temporary.path().join("f"), "k=v\n").unwrap();

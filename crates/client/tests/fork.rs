@@ -43,6 +43,7 @@ fn assert_forked<T>(result: Result<T, Error>) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: parking a thread after a fork")]
 fn connections_61_clients_of_the_parent_fail_after_a_fork() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let runtime = tokio::runtime::Runtime::new()?;

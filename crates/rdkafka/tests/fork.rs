@@ -38,6 +38,7 @@ fn in_child(test: impl FnOnce()) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: parking a thread after a fork")]
 fn connections_61_drop_in_fails_after_a_fork() -> Result<(), KafkaError> {
     use RDKafkaErrorCode::Fatal;
     let cluster = MockCluster::new(1)?;

@@ -114,6 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(windows, ignore = "needs Unix: Windows has other errors for these paths")]
     fn unreadable_input_is_named_in_the_error() {
         let missing = Source::open(Path::new("no/such/file")).unwrap_err();
         assert!(format!("{missing:#}").starts_with("cannot read no/such/file: No such file"), "{missing:#}");

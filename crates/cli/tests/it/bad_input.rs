@@ -62,12 +62,13 @@ fn invalid_json_ends_the_run_after_the_earlier_records() {
     assert!(error.starts_with("milena: standard input:1: no field `k`"), "{error}");
 }
 
-/// Returns a socket that does not listen, and its address. While it exists, no other test gets its port.
+/// Returns a socket that does not listen, and an address that refuses connections. While the socket exists, no other test gets that port.
 pub(crate) fn refusing_port() -> (tokio::net::TcpSocket, String) {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let address = socket.local_addr().unwrap().to_string();
-    (socket, address)
+    // macOS drops the packets to a port that is bound, but does not listen. No program uses port 1.
+    let port = if cfg!(target_os = "linux") { socket.local_addr().unwrap().port() } else { 1 };
+    (socket, format!("127.0.0.1:{port}"))
 }
 
 #[test]

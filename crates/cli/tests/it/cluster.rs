@@ -103,7 +103,10 @@ fn faults_are_created_listed_and_healed() {
     assert_eq!(brokers.iter().map(faults).collect::<Vec<_>>(), [2, 12, 1], "{brokers:?}");
     let intercept = "intercepts Produce: respond with NOT_ENOUGH_REPLICAS (19) (1 more)";
     assert!(brokers[1]["faults"].to_string().contains(intercept), "{brokers:?}");
-    assert_eq!(connect(&brokers[1]).unwrap_err().kind(), ErrorKind::TimedOut);
+    // On other systems, a connection to a black hole succeeds and stays silent.
+    if cfg!(target_os = "linux") {
+        assert_eq!(connect(&brokers[1]).unwrap_err().kind(), ErrorKind::TimedOut);
+    }
     let table = sandbox.ok(&["cluster", "status"]);
     assert!(table.contains("black hole") && table.contains("controller"), "{table}");
     sandbox.ok(&["cluster", "heal", "2"]);

@@ -428,7 +428,8 @@ fn recovery_respects_the_limit_of_open_files() {
 #[test]
 fn topic_with_the_longest_name_can_be_deleted() {
     let dir = tempfile::tempdir().unwrap();
-    let manager = manager(&RealFileSystem::shared(), dir.path()).unwrap();
+    // As in the broker, the cache closes the files of a directory before a rename. Windows needs that.
+    let manager = manager(&OpenFileCache::new(100).wrap(RealFileSystem::shared()), dir.path()).unwrap();
     let name = TopicPartition::new("x".repeat(249), 12_345);
     for id in [TOPIC_ID, Uuid([8; 16])] {
         manager.get_or_create(&name, Some(id), LogConfig::default(), NOW).unwrap();

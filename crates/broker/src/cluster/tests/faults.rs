@@ -16,6 +16,7 @@ use crate::cluster::*;
 use crate::faults::FaultGuard;
 use crate::network::InterBrokerConnection;
 use crate::node::{start_controlled_shutdown, wait_for_new_controller};
+use crate::os::FULL_BACKLOG_IS_SILENT;
 use crate::tests::test_cluster::{self, record};
 
 const SESSION: Duration = Duration::from_millis(400);
@@ -83,7 +84,8 @@ async fn black_hole_silences_a_broker_until_it_ends() {
     let leader = cluster.leader("orders", 0).unwrap();
     let (error, _) = producing(&cluster, connect(address(&cluster, leader)).await).await.unwrap();
     assert_eq!(error, ErrorCode::NONE);
-    assert!(!request.is_finished() && !connect_to_it.is_finished(), "the broker responded in the black hole");
+    assert!(!request.is_finished(), "the broker responded in the black hole");
+    assert!(!FULL_BACKLOG_IS_SILENT || !connect_to_it.is_finished(), "a client connected in the black hole");
     assert_eq!(end_offset(&cluster, gone), end, "the broker read data in the black hole");
     assert!(matches!(cluster.restart(gone).await, Err(ClusterError::StillRunning(_))));
 
@@ -112,6 +114,7 @@ async fn connect_into_a_black_hole_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: a connect must hang")]
 async fn kill_in_a_black_hole_closes_no_connections() {
     let cluster = three_brokers().await;
     let mut client = TcpStream::connect(address(&cluster, 2)).await.unwrap();
@@ -256,7 +259,8 @@ async fn broker_without_clients_stays_in_the_cluster() {
     // The brokers still reach each other, so the controller can create a topic.
     cluster.create_topic("more", 1, 3).await.unwrap();
     assert_eq!(cluster.leader("orders", 0), Some(cut));
-    assert!(!request.is_finished() && !connect_to_it.is_finished());
+    assert!(!request.is_finished());
+    assert!(!FULL_BACKLOG_IS_SILENT || !connect_to_it.is_finished());
     assert_eq!(end_offset(&cluster, cut), 0);
     guard.keep();
     assert_eq!(cluster.faults(cut).unwrap(), ["cut off from clients"]);

@@ -175,7 +175,8 @@ async fn field_01_error_names_the_dead_bootstrap_address() -> TestResult {
     // The socket does not listen, and no other test gets its port.
     let socket = tokio::net::TcpSocket::new_v4()?;
     socket.bind(([127, 0, 0, 1], 0).into())?;
-    let address = socket.local_addr()?;
+    // macOS drops the packets to a port that is bound, but does not listen. No program uses port 1.
+    let address = if cfg!(target_os = "linux") { socket.local_addr()? } else { ([127, 0, 0, 1], 1).into() };
     let producer = Producer::builder(address.to_string()).set("max.block.ms", "3000").build()?;
     let error = producer.send(Record::to("t").value("v")).await.expect_err("no process listens").to_string();
     assert!(error.contains(&address.to_string()), "the address is missing: {error}");
