@@ -290,7 +290,7 @@ impl Broker {
     }
 
     /// Connects to the first listener without a socket, for tests in virtual time. A writer waits while `buffer_bytes` are unread.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     #[doc(hidden)]
     pub fn connect_in_memory(&self, buffer_bytes: usize) -> tokio::io::DuplexStream {
         self.sockets.connect_in_memory(0, buffer_bytes)

@@ -63,7 +63,7 @@ mod node;
 mod os;
 mod principal;
 mod replica_manager;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 #[doc(hidden)]
 pub mod simulation;
 mod tasks;

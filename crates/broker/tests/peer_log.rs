@@ -20,9 +20,15 @@ fn warnings_of<T>(
     client: impl AsyncFnOnce(Client, &Mutex<Vec<String>>) -> T,
 ) -> (T, Vec<String>) {
     let written = Arc::new(Mutex::new(Vec::new()));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    // The broker runs on this thread only, so the subscriber gets all of its log lines.
-    let result = tracing::subscriber::with_default(Lines(written.clone()), || {
+    let subscriber = tracing::Dispatch::new(Lines(written.clone()));
+    // The broker runs only on this thread and on the blocking threads of this runtime, so the subscriber gets all of its log lines.
+    let for_threads = subscriber.clone();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .on_thread_start(move || std::mem::forget(tracing::dispatcher::set_default(&for_threads)))
+        .enable_all()
+        .build()
+        .unwrap();
+    let result = tracing::dispatcher::with_default(&subscriber, || {
         runtime.block_on(async {
             let dir = tempfile::tempdir().unwrap();
             let mut config = BrokerConfig::new(dir.path());
@@ -63,7 +69,6 @@ fn like_kafka_09_log_names_the_settings_without_an_effect() {
     use milena_protocol::messages::alter_configs_request::{
         AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
     };
-    let _one_thread = support::without_threads();
     let at_start = [
         ("port", "9092"),
         ("zookeeper.connection.timeout.ms", "1"),

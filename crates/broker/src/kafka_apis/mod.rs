@@ -215,7 +215,7 @@ fn row_of(api: ApiKey) -> Option<&'static ApiRow> {
 }
 
 /// The response with this error to a request without its length prefix. `None` if the request is invalid, or expects no response.
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 pub fn error_response(
     request: bytes::Bytes,
     code: milena_protocol::ErrorCode,

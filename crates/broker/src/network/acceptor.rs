@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::connection::serve;
 use super::connection_quotas::ConnectionQuotas;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 use super::in_memory::{InMemoryConnector, InMemoryListener};
 use super::login::PendingLogins;
 use super::transport::Socket;
@@ -39,7 +39,7 @@ pub(crate) struct BoundListener {
     pub(crate) address: SocketAddr,
     is_for_clients: bool,
     socket: FaultyListener,
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     in_memory: InMemoryListener,
     pub(crate) security: SharedListenerSecurity,
 }
@@ -60,7 +60,7 @@ impl BoundListener {
             }
             Ok((Box::new(stream) as Box<dyn Socket>, address))
         };
-        #[cfg(feature = "simulation")]
+        #[cfg(any(test, feature = "simulation"))]
         let accepted = self.in_memory.accept_or(accepted);
         accepted.await
     }
@@ -74,7 +74,7 @@ pub(crate) struct SocketServer {
     /// By the name of the listener.
     connections: Vec<(String, Arc<ConnectionQuotas>)>,
     /// In the order of the listeners.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     in_memory: Vec<InMemoryConnector>,
 }
 
@@ -94,7 +94,7 @@ impl SocketServer {
             address,
             is_for_clients,
             socket,
-            #[cfg(feature = "simulation")]
+            #[cfg(any(test, feature = "simulation"))]
             in_memory: InMemoryListener::new(),
             security: Arc::default(),
         })
@@ -141,7 +141,7 @@ impl SocketServer {
             Acceptor::spawn(gate, Box::pin(accept(shared, listener)))
         };
         Self {
-            #[cfg(feature = "simulation")]
+            #[cfg(any(test, feature = "simulation"))]
             in_memory: listeners.iter().map(|listener| listener.in_memory.connector.clone()).collect(),
             acceptors: listeners.into_iter().map(start).collect(),
             stop,
@@ -150,7 +150,7 @@ impl SocketServer {
     }
 
     /// Connects to the listener with this index, without a socket. A writer waits while `buffer_bytes` are unread.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn connect_in_memory(&self, listener: usize, buffer_bytes: usize) -> tokio::io::DuplexStream {
         self.in_memory[listener].connect(buffer_bytes)
     }

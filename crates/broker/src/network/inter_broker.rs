@@ -124,7 +124,7 @@ impl BrokerConnector {
     /// # Errors
     /// [`io::ErrorKind::PermissionDenied`] if one end does not accept the other, or an error of the network.
     pub(crate) async fn connect(&self, id: i32, host: &str, port: u16) -> io::Result<InterBrokerConnection> {
-        #[cfg(feature = "simulation")]
+        #[cfg(any(test, feature = "simulation"))]
         if let Some(connecting) =
             crate::tasks::world::current().map(|(world, from)| world.connect(from, host, port))
         {

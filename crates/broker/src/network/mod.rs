@@ -14,14 +14,14 @@ mod acceptor;
 mod client_quotas;
 mod connection;
 mod connection_quotas;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 mod in_memory;
 mod inter_broker;
 mod listener_security;
 mod login;
 mod peer_log;
 mod session;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 mod simulated;
 #[cfg(test)]
 mod tests;
@@ -46,7 +46,7 @@ pub(crate) use listener_security::{ListenerSecurity, SharedListenerSecurity};
 use login::PendingLogins;
 pub(crate) use peer_log::{LoggedName, PeerLog};
 pub(crate) use session::ConnectionSession;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 pub(crate) use simulated::SimulatedListener;
 
 /// The response to a request. `None` for a produce request with acks=0.

@@ -23,7 +23,7 @@ pub(crate) use controlled_shutdown::{start_controlled_shutdown, wait_for_new_con
 pub(crate) use data_dir::{DataDir, reject_foreign_files};
 pub use data_dir::{DataDirState, RunningBroker, running};
 pub(crate) use membership::Membership;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 pub(crate) use membership::{HeartbeatOutcome, RegistrySession};
 pub(crate) use remembered_settings::apply_remembered_settings;
 pub(crate) use startup::{RegistryOwner, create_context, to_broker_error};

@@ -20,7 +20,7 @@ pub(crate) struct Clock {
 impl Clock {
     /// Milliseconds since the Unix epoch.
     pub(crate) fn now_ms(&self) -> i64 {
-        #[cfg(feature = "simulation")]
+        #[cfg(any(test, feature = "simulation"))]
         if let Some((world, broker)) = super::world::current() {
             return world.wall_clock_ms(broker);
         }
@@ -37,7 +37,7 @@ impl Clock {
 }
 
 fn random_bytes() -> [u8; 16] {
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     if let Some((world, broker)) = super::world::current() {
         let random = u128::from(world.random(broker));
         return random.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835).to_le_bytes();
@@ -60,7 +60,7 @@ pub(crate) fn random_uuid() -> Uuid {
 
 /// Marks a place at which other threads may change the logs. A simulation has only one thread, so it runs their work here.
 pub(crate) fn preemption_point() {
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     if let Some((world, broker)) = super::world::current() {
         world.preempt(broker);
     }
@@ -75,7 +75,7 @@ pub(crate) fn preemption_point() {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     if let Some(delay) = super::world::current().map(|(world, broker)| world.blocking_delay(broker)) {
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;

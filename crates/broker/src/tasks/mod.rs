@@ -7,7 +7,7 @@ mod disk_reserve;
 mod machine;
 pub(crate) mod open_files;
 mod task_gate;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 pub(crate) mod world;
 
 use std::fmt::Debug;

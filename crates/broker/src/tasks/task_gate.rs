@@ -19,7 +19,7 @@ pub(crate) struct TaskGate {
     runtime: Handle,
     state: Arc<GateState>,
     /// The id of the broker.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     broker: Option<i32>,
 }
 
@@ -42,13 +42,13 @@ impl TaskGate {
         Self {
             runtime,
             state: Arc::default(),
-            #[cfg(feature = "simulation")]
+            #[cfg(any(test, feature = "simulation"))]
             broker: None,
         }
     }
 
     /// Sets the id of a simulated broker.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn for_simulated_broker(self, broker: i32) -> Self {
         Self { broker: Some(broker), ..self }
     }
@@ -64,13 +64,13 @@ impl TaskGate {
     /// Wraps a task that other code spawns.
     pub(crate) fn guard<F: Future + Send>(&self, task: F) -> impl Future<Output = F::Output> + Send + use<F> {
         let (state, mut task) = (Arc::clone(&self.state), Box::pin(task));
-        #[cfg(feature = "simulation")]
+        #[cfg(any(test, feature = "simulation"))]
         let broker = self.broker;
         poll_fn(move |context| {
             if state.holds(context) {
                 return Poll::Pending;
             }
-            #[cfg(feature = "simulation")]
+            #[cfg(any(test, feature = "simulation"))]
             let _running = broker.map(super::world::CurrentBroker::new);
             task.as_mut().poll(context)
         })

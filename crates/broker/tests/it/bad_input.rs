@@ -1,7 +1,5 @@
 //! Clients that violate the Kafka protocol.
 
-use std::time::Duration;
-
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use milena_protocol::messages::{
@@ -9,9 +7,8 @@ use milena_protocol::messages::{
     DescribeGroupsRequest, MetadataRequest, MetadataRequestTopic, OffsetFetchRequest,
 };
 use milena_protocol::{ApiKey, ErrorCode, encode_request};
-use tokio::time::{Instant, sleep};
 
-use crate::support::{Client, batch, config_on, fetch_request, start, without_threads};
+use crate::support::{Client, start};
 
 async fn broker() -> (tempfile::TempDir, Broker) {
     let dir = tempfile::tempdir().unwrap();
@@ -142,98 +139,4 @@ async fn bad_input_33_request_max_bytes_limits_the_frame_size() {
     assert_eq!(Client::to(&broker).await.call(12, &request).await.error_code, ErrorCode::NONE);
     let longer = encode_request(&request, 12, 0, Some("test1")).unwrap().to_bytes();
     assert_closes(&broker, "one byte more", &longer).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
-    const BATCH: usize = 100_000;
-    let _one_thread = without_threads();
-    let dir = tempfile::tempdir().unwrap();
-    let mut config = config_on(dir.path(), 0);
-    config.fetch_memory = 4 * BATCH;
-    let broker = Broker::start(config).await.unwrap();
-    let mut client = Client::in_memory(&broker);
-    client.create_topic("t", 1, &[]).await;
-    let value = "x".repeat(BATCH);
-    for _ in 0..20 {
-        assert!(client.produce("t", 0, batch(&[&value])).await.error_code.is_ok());
-    }
-    let healthy = client.fetch("t", 0, 0).await.records.unwrap().len();
-    assert!((2 * BATCH..5 * BATCH).contains(&healthy), "{healthy}");
-    // A batch that is larger than the fetch memory.
-    client.create_topic("large", 1, &[]).await;
-    let large = batch(&["x".repeat(8 * BATCH).as_str()]);
-    assert!(client.produce("large", 0, large.clone()).await.error_code.is_ok());
-    let topics = ["t", "t", "large", "t", "large"];
-    let mut silent = Vec::new();
-    for topic in topics {
-        let mut one = Client::in_memory(&broker);
-        for _ in 0..3 {
-            one.send(12, &fetch_request(topic, 0, 0, 0)).await;
-        }
-        silent.push(one);
-    }
-    // No response fits into its connection. So each of these clients now has fetch memory, or waits for it.
-    sleep(Duration::from_millis(100)).await;
-    // Small fetches and all produce requests are not affected.
-    let started = Instant::now();
-    client.create_topic("small", 1, &[]).await;
-    assert!(client.produce("small", 0, batch(&["a", "b"])).await.error_code.is_ok());
-    assert_eq!(client.read_all("small", 0, 0).await.len(), 2);
-    assert_eq!(started.elapsed(), Duration::ZERO, "small requests do not wait");
-    // Larger fetches close the connections of the clients that do not read. Each fetch gets at least one batch.
-    assert_eq!(client.read_all("t", 0, 0).await.len(), 20);
-    assert_eq!(client.fetch("large", 0, 0).await.records.unwrap().len(), large.len());
-    for mut one in silent {
-        one.expect_closed().await;
-    }
-    assert_eq!(client.fetch("t", 0, 0).await.records.unwrap().len(), healthy);
-}
-
-#[tokio::test(start_paused = true)]
-async fn bad_input_34_incomplete_requests_share_request_memory() {
-    const MB: usize = 1 << 20;
-    let _one_thread = without_threads();
-    let dir = tempfile::tempdir().unwrap();
-    let mut config = BrokerConfig::new(dir.path());
-    config.socket.queued_max_request_bytes = 4 * MB;
-    let broker = Broker::start(config).await.unwrap();
-    let mut client = Client::in_memory(&broker);
-    client.create_topic("t", 1, &[]).await;
-    let mut half = Client::in_memory(&broker);
-    half.send_raw(&framed(&vec![0; 3 * MB])[..100_000]).await;
-    sleep(Duration::from_secs(10)).await;
-    let started = Instant::now();
-    assert!(client.produce("t", 0, batch(&["x".repeat(MB / 2).as_str()])).await.error_code.is_ok());
-    assert_eq!(started.elapsed(), Duration::from_secs(1));
-    half.expect_closed().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn bad_input_34_waiting_fetch_holds_no_fetch_memory() {
-    const BATCH: usize = 100_000;
-    let _one_thread = without_threads();
-    let dir = tempfile::tempdir().unwrap();
-    let mut config = config_on(dir.path(), 0);
-    config.fetch_memory = 4 * BATCH;
-    let broker = Broker::start(config).await.unwrap();
-    let mut client = Client::in_memory(&broker);
-    client.create_topic("t", 1, &[]).await;
-    let value = "x".repeat(BATCH);
-    for _ in 0..2 {
-        assert!(client.produce("t", 0, batch(&[&value])).await.error_code.is_ok());
-    }
-    let whole = client.fetch("t", 0, 0).await.records.unwrap().len();
-    let mut waiting = Vec::new();
-    for _ in 0..10 {
-        let mut one = Client::in_memory(&broker);
-        let mut request = fetch_request("t", 0, 0, 60_000);
-        request.min_bytes = 10_000_000;
-        one.send(12, &request).await;
-        waiting.push(one);
-    }
-    sleep(Duration::from_secs(10)).await;
-    let started = Instant::now();
-    assert_eq!(client.fetch("t", 0, 0).await.records.unwrap().len(), whole);
-    assert_eq!(started.elapsed(), Duration::ZERO);
 }

@@ -11,7 +11,7 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{DescribeLogDirsRequest, MetadataRequest};
 use milena_storage::fs::{DiskFaults, MemoryFileSystem};
 
-use crate::support::{Client, SOON, batch, config_on, start, without_threads};
+use crate::support::{Client, SOON, batch, config_on, start};
 
 #[tokio::test]
 async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
@@ -212,17 +212,6 @@ async fn logs_of_another_cluster_are_not_changed() {
     assert!(error.to_string().contains("missing, but there are logs"), "{error}");
     assert!(!path.exists(), "no new cluster is created");
     assert!(dir.path().join("logs/t-0").exists());
-}
-
-#[tokio::test(start_paused = true)]
-async fn data_dir_error_names_the_running_broker() {
-    let _one_thread = without_threads();
-    let dir = tempfile::tempdir().unwrap();
-    let broker = start(dir.path()).await;
-    let error = Broker::start(BrokerConfig::new(dir.path())).await.unwrap_err();
-    assert!(matches!(error, BrokerError::DataDirInUse { .. }));
-    let text = error.to_string();
-    assert!(text.contains(&broker.bootstrap()) && text.contains(&std::process::id().to_string()), "{text}");
 }
 
 #[tokio::test]

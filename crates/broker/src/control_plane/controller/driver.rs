@@ -175,7 +175,7 @@ impl Controller {
     }
 
     /// Sends no further request, even while a caller still waits for one of its operations.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn kill(&self) {
         *self.active.lock() = None;
     }

@@ -179,7 +179,7 @@ impl Partition {
                 |error| if size > limit { StorageError::MessageTooLarge { size, limit } } else { error },
             );
         let appended = records.and_then(|records| {
-            #[cfg(feature = "simulation")]
+            #[cfg(any(test, feature = "simulation"))]
             self.report_unknown_sequence(&log, append);
             log.append_validated(records.with_check(append.check), leader_epoch, append.now_ms)
         });
@@ -207,7 +207,7 @@ impl Partition {
                 // No follower had to acknowledge: exactly these bytes became readable for consumers.
                 self.high_watermark.store(state.high_watermark(), Ordering::SeqCst);
                 self.progress.add_visible(bytes);
-                #[cfg(feature = "simulation")]
+                #[cfg(any(test, feature = "simulation"))]
                 self.report_to_world(&state);
             } else {
                 self.publish(&state, &changes);

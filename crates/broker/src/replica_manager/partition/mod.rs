@@ -377,7 +377,7 @@ impl Partition {
 
     /// Wakes all waiters for an event other than an append. Call it after every change that affects what a fetch returns.
     pub(crate) fn wake_for_event(&self) {
-        #[cfg(feature = "simulation")]
+        #[cfg(any(test, feature = "simulation"))]
         if let Some(state) = self.state.try_lock() {
             self.report_to_world(&state);
         }
@@ -572,7 +572,7 @@ impl Partition {
             self.reader().remove_replicated_transactions(state.high_watermark());
             self.progress.add_unknown_bytes();
         }
-        #[cfg(feature = "simulation")]
+        #[cfg(any(test, feature = "simulation"))]
         self.report_to_world(state);
     }
 }

@@ -3,19 +3,19 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use milena_protocol::ErrorCode;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 use milena_protocol::records::BatchHeader;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 use milena_storage::Log;
 use milena_storage::LogView;
 
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 use super::LeaderAppend;
 use super::Partition;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 use crate::replica_manager::replica::{ReplicationState, Role};
 use crate::tasks::preemption_point;
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 use crate::tasks::world::{self, ReplicaView};
 
 /// The log of a partition with its offsets, at one moment. Call [`check`](Self::check) after the last read.
@@ -46,7 +46,7 @@ impl Partition {
     }
 }
 
-#[cfg(feature = "simulation")]
+#[cfg(any(test, feature = "simulation"))]
 impl Partition {
     /// The state for the checks of the simulation.
     pub(crate) fn replica_view(&self) -> ReplicaView {

@@ -441,7 +441,7 @@ impl ReplicationState {
     }
 
     /// The broker that has this replica.
-    #[cfg(feature = "simulation")]
+    #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn node_id(&self) -> i32 {
         self.node_id
     }

@@ -5,10 +5,9 @@ use std::time::{Duration, Instant};
 use milena_broker::Broker;
 use milena_protocol::messages::*;
 use milena_protocol::{ApiKey, ErrorCode};
-use tokio::time::sleep;
 
 use super::{ADA, FAILED, config, handshake, start, token};
-use crate::support::{Client, without_threads};
+use crate::support::Client;
 
 #[tokio::test]
 async fn security_34_each_listener_has_its_settings_and_endpoints() {
@@ -169,24 +168,6 @@ async fn security_37_full_listener_closes_pending_logins_first() {
     let (mut first, _second) = (Client::to(&broker).await, Client::to(&broker).await);
     first.expect_closed().await;
     assert_eq!(user.metadata(&[]).await.brokers.len(), 1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn security_40_connection_logs_in_again_or_is_closed() {
-    let _one_thread = without_threads();
-    let broker = start(&[ADA, ("connections.max.reauth.ms", "3600000")]).await.unwrap();
-    let mut client = Client::in_memory(&broker);
-    for _ in 0..2 {
-        assert_eq!(client.begin_login("PLAIN", "\0ada\0right").await.session_lifetime_ms, 3_600_000);
-        // Advance the time in steps that are shorter than connections.max.idle.ms.
-        for _ in 0..7 {
-            sleep(Duration::from_mins(8)).await;
-            client.metadata(&[]).await;
-        }
-    }
-    sleep(Duration::from_mins(4) + Duration::from_secs(1)).await;
-    client.send(12, &MetadataRequest::default()).await;
-    client.expect_closed().await;
 }
 
 #[tokio::test]

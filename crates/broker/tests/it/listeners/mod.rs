@@ -5,7 +5,6 @@ mod logins;
 mod users;
 
 use bytes::Bytes;
-use milena_broker::simulation::Stream;
 use milena_broker::{Broker, BrokerConfig, BrokerError};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
@@ -47,9 +46,7 @@ impl Client {
     async fn on(broker: &Broker, listener: &str) -> Self {
         Self::connect(broker.listener_address(listener).unwrap()).await
     }
-}
 
-impl<S: Stream> Client<S> {
     async fn begin_login(&mut self, mechanism: &str, message: impl AsRef<[u8]>) -> SaslAuthenticateResponse {
         assert_eq!(self.call(1, &handshake(mechanism)).await.error_code, ErrorCode::NONE);
         self.call(2, &token(message)).await

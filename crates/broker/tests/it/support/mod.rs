@@ -1,15 +1,12 @@
 //! A small client that sends exactly the requests of a test, and helpers to start a broker.
 #![allow(dead_code, unreachable_pub, missing_docs, clippy::unwrap_used)]
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use milena_broker::config::ListenerConfig;
-use milena_broker::simulation::{BoxFuture, ReplicaView, Stream, World, WorldGuard, enter};
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
@@ -19,11 +16,11 @@ use milena_protocol::messages::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic,
     MetadataResponse, PartitionProduceData, ProduceRequest, TopicProduceData,
 };
-use milena_protocol::records::{BatchBuilder, BatchHeader, RecordBatches, Seal};
+use milena_protocol::records::{BatchBuilder, RecordBatches, Seal};
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, FrameReader, Message, Request, decode_response_header, encode_request,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// A timeout for operations that complete quickly, so that a failed test does not hang.
@@ -52,36 +49,6 @@ pub fn config_on(dir: &Path, port: u16) -> BrokerConfig {
     config
 }
 
-/// Runs the brokers' blocking work on this thread, until the result is dropped. For tests in virtual time.
-pub fn without_threads() -> WorldGuard {
-    struct OneThread;
-
-    impl World for OneThread {
-        fn connect(&self, _: i32, _: &str, _: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
-            Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
-        }
-
-        fn wall_clock_ms(&self, _: i32) -> i64 {
-            now_ms()
-        }
-
-        fn blocking_delay(&self, _: i32) -> Duration {
-            Duration::ZERO
-        }
-
-        fn random(&self, _: i32) -> u64 {
-            rand::random()
-        }
-
-        fn observe_replica(&self, _: i32, _: &ReplicaView, _: &milena_storage::LogReader) {}
-
-        fn observe_unknown_sequence(&self, _: &ReplicaView, _: &BatchHeader, _: bool) {}
-
-        fn preempt(&self, _: i32) {}
-    }
-    enter(Rc::new(OneThread))
-}
-
 /// A connection.
 pub struct Client<S = TcpStream> {
     pub stream: S,
@@ -93,7 +60,7 @@ impl Client {
     pub async fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
-        Self { stream, received: BytesMut::new(), next_correlation_id: 0 }
+        Self::over(stream)
     }
 
     pub async fn to(broker: &Broker) -> Self {
@@ -101,18 +68,11 @@ impl Client {
     }
 }
 
-impl Client<DuplexStream> {
-    /// Connects without a socket, for tests in virtual time. A writer waits while 64 KiB are unread.
-    pub fn in_memory(broker: &Broker) -> Self {
-        Self {
-            stream: broker.connect_in_memory(64 * 1024),
-            received: BytesMut::new(),
-            next_correlation_id: 0,
-        }
+impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
+    pub fn over(stream: S) -> Self {
+        Self { stream, received: BytesMut::new(), next_correlation_id: 0 }
     }
-}
 
-impl<S: Stream> Client<S> {
     /// Sends a request. Returns its correlation id without waiting for the response.
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> i32 {
         let id = self.next_correlation_id;
