@@ -56,10 +56,9 @@ fn program() -> Result<&'static Path> {
 fn build() -> Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
-    command.current_dir(env!("CARGO_MANIFEST_DIR"));
-    // These arguments select the same features as `cargo test --workspace`. With `cargo build`, all crates would be compiled again.
-    // `ui` is the smallest test program that needs the command.
-    command.args(["test", "--quiet", "--no-run", "--workspace", "--test", "ui"]);
+    // In the root of the workspace, cargo selects the same features as for `cargo run` and `cargo test`, and can use their build.
+    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    command.args(["build", "--quiet", "--bin", "milena"]);
     command.args(["--message-format", "json-render-diagnostics"]);
     let output = process::run(&mut command, b"", BUILD_TIMEOUT)?.text().context("cannot build milena")?;
     let messages = output.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());

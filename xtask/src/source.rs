@@ -61,9 +61,13 @@ impl Function {
         self.attributes.iter().any(|attribute| attribute_name(attribute).as_deref() == Some("test"))
     }
 
-    /// Whether the test runs only on request.
+    /// Whether the test runs only on request. That is not so if the reason of its `#[ignore]` moves it to the second tier, which `.ci/run`
+    /// runs.
     pub(crate) fn is_ignored(&self) -> bool {
-        self.attributes.iter().any(|attribute| attribute_name(attribute).as_deref() == Some("ignore"))
+        self.attributes.iter().any(|attribute| {
+            attribute_name(attribute).as_deref() == Some("ignore")
+                && !attribute.to_string().contains("\"second tier: ")
+        })
     }
 
     /// Whether the body checks a result. A `?` does not count: it shows only that a call succeeds.
@@ -204,6 +208,7 @@ mod tests {
             mod m { #[cfg(test)] #[test] #[ignore = \"slow\"] fn e() {} }
             trait T { fn f(&self); fn g(&self) { } }
             // #[test] fn h() {}
+            #[test] #[ignore = \"second tier: it takes 20 s\"] fn j() {}
             const TEXT: &str = \"#[test] fn i() {}\";");
         let seen: Vec<_> =
             found.iter().map(|f| (f.name.as_str(), f.is_test(), f.is_ignored(), f.has_assertion())).collect();
@@ -214,6 +219,7 @@ mod tests {
             ("d", false, false, false),
             ("e", true, true, false),
             ("g", false, false, false),
+            ("j", true, false, false),
         ];
         assert_eq!(seen, wanted);
         assert_eq!(found[1].line, 3);

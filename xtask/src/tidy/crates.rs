@@ -73,6 +73,7 @@ const NOT_IN_THE_COMMAND: [(&str, &str); 1] = [("milena-broker", "simulation")];
 pub(crate) fn check(root: &Path, faults: &mut Vec<String>) -> Result<()> {
     let metadata = Metadata::of(root)?;
     layering(&metadata, faults);
+    untested_crates(&metadata, faults);
     for package in PURE {
         let tree = Tree::of(root, package, "normal")?;
         impurities(package, &tree, faults);
@@ -87,10 +88,14 @@ pub(crate) fn check(root: &Path, faults: &mut Vec<String>) -> Result<()> {
 #[derive(Deserialize)]
 struct Metadata {
     packages: Vec<Package>,
+    /// The ids of the packages that `cargo test` tests.
+    workspace_default_members: Vec<String>,
 }
 
 #[derive(Deserialize)]
 struct Package {
+    #[serde(default)]
+    id: String,
     name: String,
     version: String,
     links: Option<String>,
@@ -122,6 +127,16 @@ fn layering(metadata: &Metadata, faults: &mut Vec<String>) {
             if ours.contains(used) && !allowed.contains(&used) {
                 faults.push(format!("{name} depends on {used}, but only {allowed:?} are allowed"));
             }
+        }
+    }
+}
+
+fn untested_crates(metadata: &Metadata, faults: &mut Vec<String>) {
+    for Package { id, name, .. } in &metadata.packages {
+        let is_shipped = LAYERS.iter().any(|(shipped, _)| shipped == name);
+        if is_shipped && !metadata.workspace_default_members.contains(id) {
+            faults
+                .push(format!("`cargo test` does not test {name}: add it to default-members in Cargo.toml"));
         }
     }
 }
@@ -201,7 +216,7 @@ fn unwanted_features(command: &Tree, faults: &mut Vec<String>) {
     }
 }
 
-fn cargo(root: &Path, arguments: &[&str]) -> Result<String> {
+pub(super) fn cargo(root: &Path, arguments: &[&str]) -> Result<String> {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output =
         Command::new(program).args(arguments).current_dir(root).output().context("cannot run cargo")?;
@@ -217,7 +232,22 @@ mod tests {
     const TREE: &str = "0 milena-cli v0.1.0 (/somewhere)\n1 a v1.0.0\n2 b-sys v2.0.0\n3 cc v1.2.3\n1 c v1.0.0 (proc-macro)\n2 tokio v1.0.0\n";
 
     fn metadata(packages: &str) -> Metadata {
-        serde_json::from_str(&format!("{{\"packages\": [{packages}]}}")).unwrap()
+        let text = format!(r#"{{"packages": [{packages}], "workspace_default_members": ["tested"]}}"#);
+        serde_json::from_str(&text).unwrap()
+    }
+
+    #[test]
+    fn shipped_crate_that_is_no_default_member_is_reported() {
+        let mut faults = Vec::new();
+        let packages =
+            [("tested", "milena"), ("other", "milena-core"), ("tool", "xtask")].map(|(id, name)| {
+                format!(r#"{{"id": "{id}", "name": "{name}", "version": "1", "dependencies": []}}"#)
+            });
+        untested_crates(&metadata(&packages.join(",")), &mut faults);
+        assert_eq!(
+            faults,
+            ["`cargo test` does not test milena-core: add it to default-members in Cargo.toml"]
+        );
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! `cargo xtask tidy`: rules that compilers and linters do not check. [`text`] has the rules for files, [`links`] those for
-//! Markdown, [`crates`] those for crates, and [`modules`] those for modules.
+//! Markdown, [`crates`] and [`features`] those for crates, and [`modules`] those for modules.
 
 mod crates;
+mod features;
 mod links;
 mod modules;
 mod text;
@@ -34,6 +35,7 @@ pub(crate) fn run() -> Result<()> {
     links::check(&pages, &files, &mut faults);
     modules::check(&root, &files, &mut faults)?;
     crates::check(&root, &mut faults)?;
+    features::check(&root, &mut faults)?;
     if faults.is_empty() {
         say(&format!("{} files and the dependencies of crates and modules are tidy", files.len()));
         return Ok(());

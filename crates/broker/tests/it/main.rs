@@ -20,3 +20,5 @@ mod rebalance;
 mod settings;
 mod support;
 mod transactions;
+
+use milena_test_threads as _;

@@ -128,6 +128,7 @@ impl Program for StartSignal {
 
 /// The scenarios that have no test of their own.
 #[tokio::test]
+#[ignore = "second tier: it is slow"]
 async fn check_01_scenarios_play_their_faults_and_spare_a_sound_client() -> anyhow::Result<()> {
     let cluster = EmbeddedCluster::builder().set("min.insync.replicas", "2").start().await?;
     cluster.create_topic("t", 1, 3).await?;

@@ -179,6 +179,7 @@ fn null_text_keeps_tombstones() {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn value_of_10_mb_is_copied() {
     let sandbox = Sandbox::new();
     for topic in ["a", "b"] {

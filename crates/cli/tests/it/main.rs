@@ -30,3 +30,5 @@ mod settings;
 mod share_groups;
 mod support;
 mod topics;
+
+use milena_test_threads as _;

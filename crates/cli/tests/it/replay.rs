@@ -198,6 +198,7 @@ async fn check_history(seed: u64) -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "second tier: it is slow"]
 async fn processor_18_random_histories_replay_each_whole_dead_letter_once() -> anyhow::Result<()> {
     for seed in 0..8 {
         check_history(seed).await.with_context(|| format!("seed {seed}"))?;

@@ -7,3 +7,5 @@ mod groups;
 mod secured;
 mod unhealthy_brokers;
 mod without_a_runtime;
+
+use milena_test_threads as _;

@@ -121,6 +121,7 @@ fn records_in_a_transaction_cost_no_further_allocation() {
 
 /// The memory of an idle producer depends on the number of its partitions, not on the records that were sent.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn idle_producer_holds_no_memory_for_batches() {
     const PARTITIONS: usize = 200;
     let held_after = |rounds: usize| {

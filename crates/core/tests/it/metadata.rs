@@ -713,6 +713,7 @@ fn same_seed_gives_the_same_history() {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn metadata_73_only_working_broker_is_asked_again_after_a_failure() {
     for seed in 0..64 {
         let is_set = |bit: i32| (seed >> bit) & 1 == 1;

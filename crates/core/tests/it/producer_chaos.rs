@@ -1,7 +1,8 @@
 //! Tests the producer with random faults. The simulated logs check sequence numbers like Kafka's. All acknowledged records must be written
 //! once and in order. A failure that its record has not caused must be marked as an outage, or a processor would make a dead letter of it.
 //!
-//! `MILENA_SEEDS=5000 cargo test -p milena-core --test it producer_chaos` runs more seeds, `MILENA_SEED=17` runs one of them.
+//! `MILENA_SEEDS=5000 cargo test -p milena-core --test it producer_chaos -- --include-ignored` runs more seeds, and `MILENA_SEED=17` runs
+//! one of them.
 
 #![allow(clippy::print_stdout, reason = "the seed of a run that fails")]
 
@@ -188,6 +189,7 @@ fn check(test: &mut Test, sent: Vec<Sent>, seed: u64) {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn acknowledged_records_are_written_once_in_order() {
     let number = |name: &str| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     match number("MILENA_SEED") {

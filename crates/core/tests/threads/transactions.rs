@@ -48,6 +48,7 @@ fn transactions_05_commit_has_all_its_records_and_no_others() {
 
 /// The purge and the commit can both come between the driver's check for failed records and its check for queued ones.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn transactions_05_purge_just_before_the_commit_fails_it() {
     check(200, || {
         let mut test = TransactionTest::new(2, &[("linger.ms", "30000")]).initialized();

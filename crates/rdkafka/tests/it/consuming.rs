@@ -193,6 +193,7 @@ fn rdkafka_17_full_queue_skips_no_record_of_a_new_topic() {
 
 /// The topic has 12 MB. The bytes from the sockets show how much the consumer holds.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn rdkafka_18_slow_consumer_stays_within_its_limit() {
     let cluster = TestCluster::new(3, 200);
     cluster.fill(200, 15, 4000);
@@ -215,6 +216,7 @@ fn rdkafka_18_slow_consumer_stays_within_its_limit() {
 
 /// The limit is small, so that each stream often waits. No timer wakes a partition stream: a lost wake-up never ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier: it is slow"]
 async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
     let cluster = TestCluster::new(1, 4);
     cluster.fill(4, 25_000, 1);

@@ -9,3 +9,5 @@ mod producing;
 mod properties;
 mod security;
 mod support;
+
+use milena_test_threads as _;

@@ -435,6 +435,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "second tier: it is slow"]
     fn log_36_power_cuts_during_compaction_keep_the_last_records(
         rounds in prop::collection::vec(
             (actions(), 0u64..600, any::<bool>(), any::<u64>(), any::<bool>()),

@@ -137,6 +137,7 @@ fn is_client_waiting(stream: &TcpStream) -> Result<bool, Error> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier: it is slow"]
 async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResult {
     // Two of the five brokers do not depend on the slow one: it has no replicas of their partitions.
     const SLOW: i32 = 3;

@@ -350,11 +350,13 @@ fn find_violation(handling: Handling) -> Option<String> {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn consumer_83_model_of_handling_by_the_next_poll() {
     assert_eq!(find_violation(Handling::NextPoll), None);
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn consumer_82_model_of_stored_offsets() {
     assert_eq!([Handling::Store, Handling::Processor].map(find_violation), [None, None]);
 }
@@ -365,6 +367,7 @@ fn transactions_16_model_of_handling_by_transactions() {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn rdkafka_62_model_of_the_rules_of_librdkafka() {
     for stores_on_delivery in [false, true] {
         assert_eq!(find_violation(Handling::Librdkafka { stores_on_delivery }), None);

@@ -623,6 +623,7 @@ impl Search {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn idempotence_64_promises_hold_if_the_broker_knows_the_producer() {
     check_all_histories(ProducerConfig::default(), true);
 }

@@ -891,6 +891,7 @@ fn consumer_that_is_dropped_leaves_no_call_waiting() {
 /// Whatever happens to brokers, leaders and sessions: each record once, in order. And neither a paused partition nor one with an endless
 /// backlog keeps the others from being read.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn consumer_26_random_faults_skip_or_repeat_no_record() {
     for seed in 0..25 {
         let mut chance = SmallRng::seed_from_u64(seed);

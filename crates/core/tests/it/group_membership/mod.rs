@@ -610,6 +610,7 @@ fn consumer_51_heartbeat_contains_only_changed_fields() {
 /// Members join, leave, stall, rewind and fail, and the coordinator moves. Members that commit in transactions also seek, and their topic
 /// is recreated. No partition may have two owners, and each record must be read.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn consumer_43_random_groups_skip_no_record() {
     for seed in 0..20 {
         let mut chance = SmallRng::seed_from_u64(seed);

@@ -362,6 +362,7 @@ fn accumulator_72_request_grows_only_with_idempotence_and_without_a_setting() {
 
 /// Kafka closes the connection at a request above socket.request.max.bytes.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn accumulator_72_request_that_was_too_large_is_resent_with_the_same_batches() {
     for (limit, compression) in
         [(MIB, Compression::None), (MIB, Compression::Lz4), (3 * MIB, Compression::None)]
@@ -449,6 +450,7 @@ fn accumulator_64_batches_do_not_grow_without_idempotence() {
 /// Records arrive at random times during an outage that is longer than their timeout. The kind of the outage decides whether their batches
 /// are queued, in flight or waiting for a retry when they expire. In half of the runs, the leader first refuses connections for a while.
 #[test]
+#[ignore = "second tier: it is slow"]
 fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
     for seed in 0..48 {
         let mut rng = SmallRng::seed_from_u64(seed);

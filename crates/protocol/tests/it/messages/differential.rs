@@ -56,6 +56,7 @@ where
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn random_messages_are_encoded_and_decoded() {
     macro_rules! check_all {
         ($(($module:ident $Message:ident))*) => { $(round_trip::<ours::$Message>();)* };

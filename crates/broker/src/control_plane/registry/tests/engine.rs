@@ -68,6 +68,7 @@ fn session_timeout_can_be_infinite() {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn large_state_can_be_loaded() {
     let mut store = RegistryStore::new(MemoryFileSystem::shared(), "".as_ref(), "cluster.json");
     let state = RegistryState::new("c".repeat(65 << 20));

@@ -177,6 +177,7 @@ fn owned_partitions(groups: &Groups, clients: &mut [MixedClient]) -> Vec<i32> {
 }
 
 #[test]
+#[ignore = "second tier: it is slow"]
 fn coordinator_29_no_partition_has_two_owners_under_faults() {
     let mut conversions = 0;
     for seed in 0..100 {
