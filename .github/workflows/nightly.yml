@@ -1,0 +1,72 @@
+# Runs each long check that fits into a job, with new seeds. The benchmarks are missing, because they need a quiet machine.
+# `cargo xtask qualify --list` describes the steps, and CONTRIBUTING.md says whether this workflow has run.
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  long-check:
+    strategy:
+      fail-fast: false
+      matrix:
+        step:
+          - simulation
+          - planted
+          - conversations
+          - rdkafka
+          - schemas
+          - certificates
+          - hard-worlds
+          - mixed-group
+          - exactly-once
+          - share-group
+          - check
+          - suites
+          - frameworks
+          - packages
+          - soak
+          - restarts
+          - scale
+          - fuzz
+          - deny
+    name: ${{ matrix.step }}
+    runs-on: ubuntu-24.04
+    # GitHub ends a job after six hours. The step has a shorter timeout, so that its logs are still uploaded.
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          # The report lists the commits since the earlier attempts.
+          fetch-depth: 0
+      - uses: ./.github/actions/toolchains
+      - name: Install cargo-fuzz
+        if: matrix.step == 'fuzz'
+        run: |
+          rustup toolchain install nightly --profile minimal
+          cargo install --locked cargo-fuzz
+      - name: Install cargo-deny
+        if: matrix.step == 'deny'
+        run: cargo install --locked cargo-deny
+      - name: Run the check
+        timeout-minutes: 330
+        run: cargo xtask qualify --again "$STEP"
+        env:
+          STEP: ${{ matrix.step }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.step }}
+          path: |
+            target/qualify/*/output.log
+            fuzz/artifacts
