@@ -103,6 +103,7 @@ impl Sandbox {
     }
 
     /// Like [`start`](Self::start), but with SIGHUP ignored, as `nohup` does.
+    #[cfg(target_os = "linux")]
     pub(crate) fn start_with_nohup(&self, args: &[&str]) -> Running {
         let script = ["-c", "trap '' HUP; exec \"$0\" \"$@\"", MILENA];
         Running::new(self.command("sh", &[&script[..], args].concat()))
