@@ -14,7 +14,7 @@ struct Options {
     #[arg(long)]
     sent: i64,
     /// The number of keys.
-    #[arg(long)]
+    #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     keys: i64,
     /// Allows redelivered records.
     #[arg(long)]
@@ -39,7 +39,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
             history.add_ordered(&format!("{name} {}", number % keys), number);
         }
     }
-    let first_required = if compacted { sent - keys } else { 0 };
+    let first_required = if compacted { (sent - keys).max(0) } else { 0 };
     let sends = [(0..first_required, SendStatus::Optional), (first_required..sent, SendStatus::Acknowledged)];
     let semantics =
         if at_least_once { DeliverySemantics::AtLeastOnce } else { DeliverySemantics::ExactlyOnce };
