@@ -93,8 +93,12 @@ impl List<'_> {
             self.begin(section, profile);
             self.add(case, "CPU, × franz-go", AtMost(0.5), self.ratio(case, CPU));
         }
-        self.begin("production", "Produce");
-        self.add(KEYS_AND_LZ4, "rate, × franz-go", AtLeast(1.2), self.ratio(KEYS_AND_LZ4, "rec_per_s"));
+        for (section, case, limit) in
+            [("three-brokers", "produce, three brokers", 1.2), ("production", KEYS_AND_LZ4, 1.5)]
+        {
+            self.begin(section, "Produce");
+            self.add(case, "rate, × franz-go", AtLeast(limit), self.ratio(case, "rec_per_s"));
+        }
     }
 
     fn add_links(&mut self) {
