@@ -178,7 +178,10 @@ impl LogView {
         self.log_end_offset
     }
 
-    /// The aborted transactions that overlap the offsets `from..to`, sorted by first offset. Does not wait for the disk.
+    /// The aborted transactions that overlap the offsets `from..to`, in the order of their abort markers. Does not wait for the disk.
+    ///
+    /// Kafka returns them in this order too, so a client must sort them by their first offsets. If this log did that, a client that
+    /// forgets it would pass its tests here, and show aborted records on Kafka.
     #[must_use]
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
         let mut found = Vec::new();
@@ -195,7 +198,6 @@ impl LogView {
                 }
             }
         }
-        found.sort_unstable_by_key(|entry| entry.first_offset);
         found
     }
 

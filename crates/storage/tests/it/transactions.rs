@@ -64,7 +64,9 @@ fn read_committed(log: &Log) -> (Vec<i64>, Vec<i64>) {
     while offset < stable {
         let read = reader.read(offset, 160, stable, true).unwrap();
         assert!(read.next_offset > offset, "reading at {offset} makes no progress");
-        let mut listed = reader.aborted_transactions(offset, read.next_offset).into_iter().peekable();
+        let mut listed = reader.aborted_transactions(offset, read.next_offset);
+        listed.sort_by_key(|aborted| aborted.first_offset);
+        let mut listed = listed.into_iter().peekable();
         let mut aborted = BTreeSet::new();
         let batches = RecordBatches::new(read.records).map(Result::unwrap);
         for batch in batches.filter(|batch: &RecordBatch| batch.header().record_count > 0) {
@@ -196,10 +198,10 @@ fn transactions_43_stable_offset_waits_for_replication() {
 }
 
 #[test]
-fn transactions_44_aborted_are_sorted_by_first_offset() {
+fn transactions_44_aborted_are_in_the_order_of_their_markers() {
     let reader = log_of(&disk(), "a b b- c c+ c- a- b b-").reader();
     for (from, to, expected) in
-        [(0, 9, &[0, 1, 7][..]), (0, 1, &[0]), (2, 7, &[0, 1]), (3, 8, &[0, 7]), (9, 9, &[])]
+        [(0, 9, &[1, 0, 7][..]), (0, 1, &[0]), (2, 7, &[1, 0]), (3, 8, &[0, 7]), (9, 9, &[])]
     {
         let found: Vec<_> =
             reader.aborted_transactions(from, to).iter().map(|aborted| aborted.first_offset).collect();
