@@ -11,9 +11,13 @@ use parking_lot::Mutex;
 
 use crate::memory::AccountGuard;
 use crate::rng::SimRng;
+use crate::worlds::{DAMAGES, WorldKind};
 
 /// The value of a feature that is on.
 const ON: &str = "on";
+
+/// The name of the choice that selects a [`WorldKind`].
+const WORLD: &str = "world";
 
 /// A theme is a set of features and settings that interact in the same code. They are listed by the suffixes of their names. Three of them
 /// would rarely be on together by chance, so half of the seeds have a theme.
@@ -82,32 +86,6 @@ const THEMES: [(&str, &[&str]); 8] = [
 /// The least share of a theme's seeds that have each of its features, in percent.
 const THEME_PERCENT: u64 = 60;
 
-/// A simple kind of run with only one kind of fault.
-struct FocusedWorld {
-    /// The name of its choice.
-    name: &'static str,
-    /// Its share of the seeds.
-    percent: u64,
-    /// The choices that are on.
-    faults: &'static [&'static str],
-}
-
-/// One host dies. This is the only kind of run in which a quick recovery is required.
-const FAILOVER_WORLD: FocusedWorld =
-    FocusedWorld { name: "failover-world", percent: 6, faults: &["faults", "fault/dead-host"] };
-
-/// The topic is recreated, and old metadata arrives afterwards. With other faults, a consumer rarely gets far enough in the new topic
-/// to show that it has believed such a response.
-const STALE_TOPIC_WORLD: FocusedWorld = FocusedWorld {
-    name: "stale-topic-world",
-    percent: 3,
-    faults: &["faults", "fault/topic-recreated", "wire/stale-metadata"],
-};
-
-/// The prefixes of the choices that a seed still draws in a focused world. All others are off.
-const FOCUSED_CHOICES: [&str; 5] =
-    ["producer-0", "consumer-0", "partitions", "session-timeout", "disk-delay"];
-
 /// Choices that do not depend on the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Forced {
@@ -154,8 +132,10 @@ impl Forced {
 pub struct SeedChoices {
     seed: u64,
     forced: Arc<Forced>,
+    world: WorldKind,
+    /// The choices that the world turns on. Those of the caller take precedence.
+    of_world: Arc<Forced>,
     theme: &'static [&'static str],
-    focus: Option<&'static FocusedWorld>,
     enabled: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -163,24 +143,56 @@ impl SeedChoices {
     /// Creates the choices of a seed.
     #[must_use]
     pub fn new(seed: u64, forced: Forced) -> Self {
-        let mut choices =
-            Self { seed, forced: Arc::new(forced), theme: &[], focus: None, enabled: Arc::default() };
-        // If the caller has forced some choices, do not replace them with a focused run.
-        let is_chosen =
-            choices.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
-        choices.focus = [&FAILOVER_WORLD, &STALE_TOPIC_WORLD]
-            .into_iter()
-            .find(|world| choices.has(world.name, if is_chosen { 0 } else { world.percent }));
+        let mut choices = Self {
+            seed,
+            forced: Arc::new(forced),
+            world: WorldKind::Random,
+            of_world: Arc::default(),
+            theme: &[],
+            enabled: Arc::default(),
+        };
+        choices.world = choices.draw_world();
+        let mut of_world = Forced::with(choices.world.small_world().map_or(&[], |world| world.fixed));
+        if choices.world == WorldKind::Destructive {
+            // One kind of damage is certain, and the seed draws the others like any feature.
+            of_world = Forced::with(choices.rng("damage").pick(&DAMAGES));
+            of_world.turn_on("faults");
+        }
+        choices.of_world = Arc::new(of_world);
         let names: Vec<_> = THEMES.iter().flat_map(|(name, _)| ["none", name]).collect();
         let drawn = choices.pick("theme", &names);
         choices.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
         choices
     }
 
-    /// Whether one host dies, and nothing else is wrong.
+    fn draw_world(&self) -> WorldKind {
+        if self.forced.value(WORLD).is_some() {
+            return self.pick(WORLD, &Vec::from_iter(WorldKind::all()));
+        }
+        // A small world would turn off most of what the caller's own choices need.
+        let has_own_choices =
+            self.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
+        if has_own_choices || self.forced.is_on(WORLD) == Some(false) {
+            return WorldKind::Random;
+        }
+        let world = WorldKind::draw(&mut self.rng(WORLD));
+        if world != WorldKind::Random {
+            self.note(WORLD, &letters(&format!("{world:?}")));
+        }
+        world
+    }
+
+    /// What the run is about.
     #[must_use]
-    pub fn is_failover_world(&self) -> bool {
-        self.focus.is_some_and(|world| world.name == FAILOVER_WORLD.name)
+    pub fn world(&self) -> WorldKind {
+        self.world
+    }
+
+    /// Whether a choice is on that destroys data. In a world that is not destructive, only the caller can have turned it on.
+    #[must_use]
+    pub fn destroys_data(&self) -> bool {
+        let enabled = self.enabled.lock();
+        DAMAGES.iter().any(|damage| enabled.contains_key(damage[0]))
     }
 
     /// Whether the run is long, with more brokers, clients and partitions. Most defects also show in small runs, which cost much less.
@@ -198,8 +210,15 @@ impl SeedChoices {
 
     /// Whether a choice is on, if that does not depend on the seed.
     fn is_fixed(&self, name: &str) -> Option<bool> {
-        let focus = self.focus.filter(|_| !FOCUSED_CHOICES.iter().any(|start| name.starts_with(start)));
-        self.forced.is_on(name).or_else(|| focus.map(|world| world.faults.contains(&name)))
+        let is_damage = DAMAGES.iter().any(|damage| damage[0] == name);
+        let is_left_out = (is_damage && self.world != WorldKind::Destructive)
+            || self.world.small_world().is_some_and(|world| !world.draws(name));
+        self.forced.is_on(name).or(self.of_world.is_on(name)).or(is_left_out.then_some(false))
+    }
+
+    /// The value of a choice, if that does not depend on the seed.
+    fn fixed_value(&self, name: &str) -> Option<&str> {
+        self.forced.value(name).or(self.of_world.value(name))
     }
 
     /// The share of the seeds with this theme in which a choice is on, at least.
@@ -239,7 +258,7 @@ impl SeedChoices {
     /// `items` is empty, or the forced value is none of them.
     pub fn pick<T: Copy + Debug>(&self, name: &str, items: &[T]) -> T {
         let label = |item: &T| letters(&format!("{item:?}"));
-        let item = match (self.is_fixed(name), self.forced.value(name)) {
+        let item = match (self.is_fixed(name), self.fixed_value(name)) {
             (Some(false), _) => items[0],
             (_, Some(value)) => match items.iter().find(|item| label(item) == letters(value)) {
                 Some(item) => *item,
@@ -268,8 +287,7 @@ impl SeedChoices {
             if !self.is_fixed(&name).unwrap_or(is_drawn) {
                 continue;
             }
-            if let Some(value) =
-                self.forced.value(&name).map(str::to_owned).or_else(|| setting.draw(&mut rng))
+            if let Some(value) = self.fixed_value(&name).map(str::to_owned).or_else(|| setting.draw(&mut rng))
             {
                 self.note(&name, &value);
                 drawn.set(setting.name, value);
@@ -430,6 +448,7 @@ pub fn assert_complete<'a>(names: impl IntoIterator<Item = &'a str>, tables: &[&
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::Plan;
 
     const TABLE: &[Setting] =
         &[Setting::range("linger.ms", 0, 5_000).percent(100), Setting::one_of("acks", &["0", "1"])];
@@ -460,6 +479,15 @@ mod tests {
             forced.turn_off("*");
             choices.enabled().iter().for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
             assert_eq!(play(&SeedChoices::new(seed + 1, forced)), world);
+        }
+    }
+
+    #[test]
+    fn only_a_destructive_world_destroys_data() {
+        for seed in 0..300 {
+            let destroys =
+                |choices| Plan::random(SeedChoices::new(seed, Forced::with(choices))).choices.destroys_data();
+            assert_eq!((destroys(&[]), destroys(&["world=destructive"])), (false, true), "seed {seed}");
         }
     }
 

@@ -25,7 +25,7 @@ pub use archive::{
 };
 pub use consumers::{
     CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned,
-    Partition, Point, Release, Step,
+    Partition, Release, Step,
 };
 pub use excuse::Excuse;
 pub use groups::GroupHistory;
@@ -152,8 +152,7 @@ pub struct Read {
     pub consumer: u32,
     /// The topic's name.
     pub topic: &'static str,
-    /// The topic id. It is zero before version 13 of Fetch.
-    pub topic_id: Uuid,
+
     /// The partition.
     pub partition: i32,
     /// The offset.
@@ -213,17 +212,6 @@ pub struct Leader {
     pub broker: i32,
 }
 
-/// A log on a broker's disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Held {
-    /// The broker.
-    pub broker: i32,
-    /// The topic id, if it has one.
-    pub topic_id: Option<Uuid>,
-    /// The partition.
-    pub partition: i32,
-}
-
 /// The recorded events of a run.
 #[derive(Debug, Clone, Default)]
 pub struct History {
@@ -261,24 +249,16 @@ pub struct History {
     pub leaders: Vec<Leader>,
     /// The machines with producers that fill the topic.
     pub producers: BTreeMap<u32, ProducerHistory>,
-    /// The ids of the deleted topics, and when their deletion began.
-    pub deleted: BTreeMap<Uuid, Duration>,
-    /// The id of the topic that exists at the end. Deleted topics with the same name have other ids.
-    pub topic_id: Uuid,
-    /// All logs on all disks at the end, including those of deleted topics.
-    pub held: Vec<Held>,
     /// Offsets that brokers have rejected by mistake.
     pub refused: Vec<Refused>,
     /// When the dead broker's session expired, so that its partitions got new leaders. Set only if one dead host is the run's only fault.
     pub failed_over_at: Option<Duration>,
-    /// The assigned replicas of each partition.
-    pub assignments: BTreeMap<i32, Vec<i32>>,
     /// When the last fault was healed.
     pub healed_at: Duration,
     /// The end of the longest throttle in a Fetch response. Removing the quota does not shorten it.
     pub fetch_throttled_until: Duration,
-    /// When the cluster had recovered completely. `None` if it did not recover in time.
-    pub recovered_at: Option<Duration>,
+    /// What was still wrong with the replicas or the consumers when the run stopped waiting for them.
+    pub unrecovered: Option<String>,
     /// Errors of the simulation itself.
     pub broken: Vec<String>,
 }

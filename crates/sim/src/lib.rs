@@ -12,10 +12,12 @@
 //! 2. [`network`] connects machines, a [`sim::Host`] is a machine with a broker, and `producers` has the programs that write. `consumers`
 //!    has those that read, alone or in a group, and `transactions` those that copy the topic exactly once. `share_worker` has the workers
 //!    that read it as a queue. The `supervisor` runs the transactional programs and the share workers.
-//! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. They
-//!    use topic ids to distinguish topics that were deleted and recreated. A [`defect`] shows that the checkers find errors.
-//! 4. Only safety and termination fail a seed. How fast a run was depends on luck, so it only goes into the [`statistics`] of many seeds.
-//! 5. [`trace`] is a readable log of the run.
+//! 3. [`history`] records what happens, and the [`checkers`] search it for errors. They share no code with the brokers and clients. A
+//!    [`defect`] shows that the checkers find errors.
+//! 4. The seed also selects one of the [`worlds`]. All checks apply unless data is destroyed. Where it is, `scripts` that know what they
+//!    have written take the place of most checkers.
+//! 5. Only safety and termination fail a seed. How fast a run was depends on luck, so it only goes into the [`statistics`] of many seeds.
+//! 6. [`trace`] is a readable log of the run.
 //!
 //! Not simulated: TLS, logins, ACLs, and the code for real sockets.
 
@@ -34,9 +36,11 @@ mod operator;
 pub mod plan;
 pub mod process;
 mod producers;
+mod recovery;
 pub mod rng;
 mod run;
 mod schedule;
+mod scripts;
 mod share_worker;
 pub mod sim;
 pub mod statistics;
@@ -45,5 +49,6 @@ mod tap;
 pub mod trace;
 mod transactions;
 mod wire_observer;
+pub mod worlds;
 
 pub use run::{Options, Report, count_panics, run};

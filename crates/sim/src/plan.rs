@@ -21,6 +21,7 @@ use milena_storage::FsyncPolicy;
 use crate::choices::SeedChoices;
 use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
+use crate::worlds::WorldKind;
 
 pub use crate::history::TOPIC;
 pub use cluster::ClusterPlan;
@@ -126,7 +127,7 @@ impl Plan {
             Transactions => plan.add_transactions(),
             ShareGroup => plan.add_share_group(),
         }
-        if plan.choices.is_failover_world() {
+        if plan.choices.world() == WorldKind::Failover {
             // Long enough to tell a quick recovery from one that waits for the host to return.
             plan.faults_for = secs(22);
         }
@@ -141,9 +142,7 @@ impl Plan {
             plan.partitions_max += GROWS_BY;
         }
         if matches!(workload, Consumers | Group) {
-            // After a wipe, a pattern finds its topic again only with a routine refresh, like new partitions.
-            let may_grow =
-                plan.partitions_max > plan.partitions || plan.faults.contains(&FaultKind::WipedCluster);
+            let may_grow = plan.partitions_max > plan.partitions;
             plan.consumers = ConsumersPlan::draw(&plan.choices, workload == Group, plan.has_faults, may_grow);
         }
         plan

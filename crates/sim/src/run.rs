@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::simulation::{SimulatedBroker, SimulatedRegistry, TopicState, enter};
+use milena_broker::simulation::{SimulatedRegistry, enter};
 use milena_protocol::records::RecordBatches;
 use milena_storage::fs::MemoryFileSystem;
 use tokio::task::JoinSet;
@@ -17,14 +17,17 @@ use crate::checkers::liveness::RECOVERY;
 use crate::checkers::{Tally, Verdict};
 use crate::choices::{Forced, SeedChoices};
 use crate::defect::Defect;
-use crate::history::{Held, History, StoredLog};
+use crate::history::{History, StoredLog};
 use crate::monitor::watch_brokers;
 use crate::network::Network;
 use crate::operator::topics;
 use crate::plan::{Plan, TOPIC, Workload};
 use crate::producers::{machine as producer_machine, short_lived_topics};
+use crate::recovery::{has_leaders, unrecovered_topic};
+use crate::scripts::{self, new_clients, recreated_topic, unclean_election};
 use crate::sim::{BrokerEnvironment, Host, Phase, Sim};
 use crate::trace::{Trace, TraceMode};
+use crate::worlds::WorldKind;
 use crate::{checkers, consumers, note, schedule, share_worker, transactions};
 
 /// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
@@ -37,6 +40,9 @@ const LOOP_AFTER: Duration = Duration::from_secs(120);
 
 /// How often a run waits for a moment at which all programs and all replicas are done.
 const END_ATTEMPTS: usize = 5;
+
+/// The longest deadline of a call with the default settings, which is max.block.ms and default.api.timeout.ms, and some slack.
+const CALL_TIME_MAX: Duration = Duration::from_secs(61);
 
 /// How to run a seed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -114,17 +120,17 @@ async fn play(seed: u64, options: Options) -> Report {
     let Ok(registry) = registry else { panic!("an empty disk in memory takes a file") };
     let sim = Sim::new(plan, trace, network, registry, hosts);
     let entered = enter(Rc::new(BrokerEnvironment(sim.clone())));
-    let mut run = Run { sim: sim.clone(), producers: JoinSet::new(), others: JoinSet::new() };
-    let is_complete = tokio::select! {
+    let mut run =
+        Run { sim: sim.clone(), producers: JoinSet::new(), programs: JoinSet::new(), others: JoinSet::new() };
+    let check = tokio::select! {
         biased;
-        () = run.play() => true,
-        () = use_up_budget(&sim) => false,
+        check = run.play() => check,
+        () = use_up_budget(&sim) => checkers::abandon,
     };
-    let mut history = std::mem::take(&mut *sim.history());
+    let history = std::mem::take(&mut *sim.history());
     run.end().await;
     drop(entered);
-    let Verdict { violations, tally } =
-        if is_complete { checkers::check(&mut history) } else { checkers::abandon(&history) };
+    let Verdict { violations, tally } = check(&history);
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }
@@ -152,26 +158,64 @@ async fn use_up_budget(sim: &Sim) {
     }
 }
 
+/// The checks that suit what a run has done.
+type Checks = fn(&History) -> Verdict;
+
 struct Run {
     sim: Arc<Sim>,
+    /// The machines of the producers. They end by themselves.
     producers: JoinSet<()>,
+    /// The machines of all other programs. Their processes crash when these tasks are dropped.
+    programs: JoinSet<()>,
     others: JoinSet<()>,
 }
 
 impl Run {
-    async fn play(&mut self) {
+    async fn play(&mut self) -> Checks {
         let sim = self.sim.clone();
+        self.start_cluster().await;
+        let checks: Checks = match sim.plan.choices.world() {
+            WorldKind::UncleanElection => {
+                scripts::run(&sim, unclean_election::play(&sim)).await;
+                checkers::check_after_damage
+            }
+            WorldKind::RecreatedTopic => {
+                scripts::run(&sim, recreated_topic::play(&sim)).await;
+                checkers::check_after_damage
+            }
+            _ if sim.plan.choices.destroys_data() => {
+                self.play_workload().await;
+                self.replace_clients().await;
+                checkers::check_after_damage
+            }
+            _ => {
+                self.play_workload().await;
+                self.finish_workload().await;
+                checkers::check
+            }
+        };
+        collect_logs(&sim);
+        checks
+    }
+
+    async fn start_cluster(&mut self) {
+        let sim = &self.sim;
         self.others.spawn(broadcast_registry_changes(sim.clone()));
         for host in &sim.hosts {
             let pause = sim.rng("start", host.id).time(Duration::ZERO, Duration::from_millis(300));
             sleep(pause).await;
-            host.start(&sim).await;
+            host.start(sim).await;
         }
         let config = sim.hosts[0].config();
         sim.history().cluster.offsets_retention = Some(config.groups.offsets_retention);
         sim.history().cluster.producer_id_expiration = Some(config.producer_id_expiration);
         // Give the controller time to learn of the last broker.
         sleep(Duration::from_millis(200)).await;
+    }
+
+    /// Runs the programs under faults, heals those, and waits until the producers have ended.
+    async fn play_workload(&mut self) {
+        let sim = self.sim.clone();
         let created_by = Instant::now() + RECOVERY_TIMEOUT;
         if !topics::create(&sim, TOPIC, sim.plan.partitions, &sim.plan.cluster.topic_settings, created_by)
             .await
@@ -184,8 +228,8 @@ impl Run {
         self.start_clients();
         self.others.spawn(watch_brokers(sim.clone()));
         let until = Instant::now() + sim.plan.faults_for;
-        transactions::start(&sim, &mut self.others, until);
-        share_worker::start(&sim, &mut self.others, until);
+        transactions::start(&sim, &mut self.programs, until);
+        share_worker::start(&sim, &mut self.programs, until);
         schedule::inject(&sim, until).await;
         sim.history().healed_at = sim.now();
         sim.enter_phase(Phase::Healed);
@@ -204,19 +248,6 @@ impl Run {
                 .broken
                 .push(format!("a producer has not ended: {end_timeout:?} after its last record"));
         }
-        self.wait_for_recovery().await;
-        transactions::pass_quiet_night(&sim).await;
-        // The input is complete only now, and the last results need their replicas too. Meanwhile a program may begin a transaction.
-        for _ in (0..END_ATTEMPTS).filter(|_| sim.plan.transactions.is_some()) {
-            let has_ended = transactions::wait_for_end(&sim).await;
-            share_worker::wait_for_end(&sim).await;
-            self.wait_for_recovery().await;
-            if !has_ended || transactions::has_ended(&sim) {
-                break;
-            }
-        }
-        collect(&sim);
-        consumers::collect(&sim);
     }
 
     fn start_clients(&mut self) {
@@ -227,27 +258,54 @@ impl Run {
         {
             self.producers.spawn(short_lived_topics::run(Arc::clone(&self.sim)));
         }
-        consumers::start(&self.sim, &mut self.others);
+        consumers::start(&self.sim, &mut self.programs);
     }
 
-    async fn wait_for_recovery(&self) {
+    /// Waits until the other programs have done all their work.
+    async fn finish_workload(&self) {
+        let sim = &self.sim;
+        let mut unrecovered = self.wait_for_recovery().await;
+        transactions::pass_quiet_night(sim).await;
+        // The input is complete only now, and the last results need their replicas too. Meanwhile a program may begin a transaction.
+        for _ in (0..END_ATTEMPTS).filter(|_| sim.plan.transactions.is_some()) {
+            let has_ended = transactions::wait_for_end(sim).await;
+            share_worker::wait_for_end(sim).await;
+            unrecovered = self.wait_for_recovery().await;
+            if !has_ended || transactions::has_ended(sim) {
+                break;
+            }
+        }
+        sim.history().unrecovered = unrecovered;
+        consumers::collect(sim);
+    }
+
+    /// Waits until the topic has recovered and the consumers have read it. Returns what is wrong if that takes too long.
+    async fn wait_for_recovery(&self) -> Option<String> {
+        let sim = &self.sim;
         // A throttled consumer cannot even notice a dead connection, so its time to recover begins at the end of the throttle.
-        let throttle = self.sim.history().fetch_throttled_until.saturating_sub(self.sim.now());
-        let until = Instant::now() + throttle + RECOVERY_TIMEOUT + self.sim.plan.consumers.recovery_time;
-        while Instant::now() < until || consumers::is_catching_up(&self.sim) {
-            if has_recovered(&self.sim) {
-                self.sim.history().recovered_at = Some(self.sim.now());
-                note!(self.sim.trace, "all is calm");
-                return;
+        let throttle = sim.history().fetch_throttled_until.saturating_sub(sim.now());
+        let until = Instant::now() + throttle + RECOVERY_TIMEOUT + sim.plan.consumers.recovery_time;
+        loop {
+            let unrecovered = unrecovered_topic(sim, TOPIC).or_else(|| consumers::unsettled(sim));
+            if unrecovered.is_none() || (Instant::now() >= until && !consumers::is_catching_up(sim)) {
+                return unrecovered;
             }
             sleep(Duration::from_millis(100)).await;
         }
-        note!(self.sim.trace, "there is no calm: {:?}", self.sim.registry.cluster_state().topics);
+    }
+
+    /// Ends a destructive world. The damage may have left its programs stuck for good, so new ones must show that the cluster works.
+    async fn replace_clients(&mut self) {
+        // Each program reports a call that misses its deadline, so give the calls that the faults have met the time to do that.
+        sleep(CALL_TIME_MAX).await;
+        self.programs.shutdown().await;
+        scripts::run(&self.sim, new_clients::play(&self.sim)).await;
     }
 
     async fn end(mut self) {
         self.sim.enter_phase(Phase::Over);
         self.producers.shutdown().await;
+        self.programs.shutdown().await;
         self.others.shutdown().await;
         for host in &self.sim.hosts {
             host.shut_down();
@@ -272,66 +330,10 @@ async fn broadcast_registry_changes(sim: Arc<Sim>) {
     }
 }
 
-/// Whether each partition has a leader, and all its replicas are in sync.
-fn has_leaders(sim: &Sim) -> bool {
-    let state = sim.registry.cluster_state();
-    let mut partitions = state.topics.values().flat_map(|topic| &topic.partitions);
-    partitions.all(|partition| partition.leader >= 0 && partition.isr.len() == partition.replicas.len())
-}
-
-/// Whether all replicas are in sync and equal, and all consumers have read all records.
-fn has_recovered(sim: &Sim) -> bool {
-    let state = sim.registry.cluster_state();
-    let Some(topic) = state.topics.get(TOPIC) else { return false };
-    (0..).zip(&topic.partitions).all(|(number, partition)| {
-        let views = partition.replicas.iter().map(|id| {
-            let replicas = sim.host(*id).map(|host| host.replicas()).unwrap_or_default();
-            replicas.into_iter().find(|replica| (replica.topic_id, replica.partition) == (topic.id, number))
-        });
-        let views: Option<Vec<_>> = views.collect();
-        let Some(views) = views else { return false };
-        let Some(end) = views.first().map(|view| view.log_end_offset) else { return false };
-        partition.leader >= 0
-            && !partition.is_reassigning()
-            && partition.isr.len() == partition.replicas.len()
-            && views.iter().all(|view| (view.log_end_offset, view.high_watermark) == (end, end))
-            && views.iter().all(|view| view.leader_epoch == partition.leader_epoch)
-    }) && !has_strays(sim, topic)
-        && consumers::unsettled(sim).is_none()
-}
-
-/// Whether a broker has a log that it should not have.
-fn has_strays(sim: &Sim, topic: &TopicState) -> bool {
-    held(sim).iter().any(|held| {
-        let partition = topic.partition(held.partition);
-        let is_assigned = partition.is_some_and(|partition| partition.replicas.contains(&held.broker));
-        held.topic_id != Some(topic.id) || !is_assigned
-    })
-}
-
-fn held(sim: &Sim) -> Vec<Held> {
-    let mut all = Vec::new();
-    for host in &sim.hosts {
-        let logs = host.with_broker(SimulatedBroker::logs).unwrap_or_default().into_iter();
-        let logs = logs.filter(|(topic, ..)| topic == TOPIC);
-        all.extend(logs.map(|(_, partition, topic_id)| Held { broker: host.id, topic_id, partition }));
-    }
-    all
-}
-
 /// Records the content of all logs.
-fn collect(sim: &Sim) {
-    let state = sim.registry.cluster_state();
-    let Some(topic) = state.topics.get(TOPIC) else { return };
-    let held = held(sim);
+fn collect_logs(sim: &Sim) {
     let mut history = sim.history();
-    history.held = held;
-    history.topic_id = topic.id;
-    for (number, partition) in (0..).zip(&topic.partitions) {
-        history.assignments.insert(number, partition.replicas.clone());
-    }
     history.cluster.lasted = sim.now();
-    history.archive.logs.values_mut().for_each(|log| log.resolve_late_commits(sim.now()));
     for host in &sim.hosts {
         for view in host.replicas() {
             let bytes = host.with_broker(|broker| broker.batches(&view.topic, view.partition));

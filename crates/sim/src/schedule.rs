@@ -19,6 +19,7 @@ use crate::plan::{FaultKind, TOPIC, Workload, ms, secs};
 use crate::rng::SimRng;
 use crate::sim::{Sim, Staleness, Trigger};
 use crate::transactions::broker_faults;
+use crate::worlds::WorldKind;
 
 /// The maximum time that a healthy cluster needs for one task of the operator.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -104,7 +105,7 @@ impl Schedule {
     async fn run(mut self) {
         let (sim, until) = (Arc::clone(&self.sim), self.until);
         let pace = match self.kind {
-            FaultKind::DeadHost if sim.plan.choices.is_failover_world() => {
+            FaultKind::DeadHost if sim.plan.choices.world() == WorldKind::Failover => {
                 return self.unplug_one_host().await;
             }
             FaultKind::AtRequests if sim.plan.workload == Workload::Transactions => {

@@ -16,7 +16,7 @@ use crate::choices::DrawnSettings;
 use crate::history::InputId;
 use crate::note;
 use crate::operator::topics;
-use crate::plan::{DEAD_LETTERS, LEDGER, SHARE_GROUP, SharePlan, TOPIC, ms, secs};
+use crate::plan::{DEAD_LETTERS, LEDGER, SHARE_GROUP, TOPIC, ms, secs};
 use crate::process::{self, Process};
 use crate::sim::Sim;
 use crate::supervisor::{Program, supervise};
@@ -200,14 +200,17 @@ pub(crate) async fn configure_group(sim: &Arc<Sim>) {
         settings.set("errors.deadletterqueue.group.enable", true);
         topics::create(sim, DEAD_LETTERS, 1, &settings, Instant::now() + WORK_TIMEOUT).await;
     }
-    let operator =
-        Process::start(sim, sim.plan.member_ids().start, alter_group(Arc::clone(sim), plan.clone()));
-    operator.ended().await;
+    alter_group(sim, SHARE_GROUP, plan.group.clone()).await;
 }
 
-async fn alter_group(sim: Arc<Sim>, share: SharePlan) {
-    let group = ConfigAlteration::new(ConfigResource::Group(SHARE_GROUP.to_owned()));
-    let group = share.group.iter().fold(group, |group, (name, value)| group.set(name, value));
+/// Stores the settings of a group with an admin client.
+pub(crate) async fn alter_group(sim: &Arc<Sim>, group: &str, settings: DrawnSettings) {
+    let group = ConfigAlteration::new(ConfigResource::Group(group.to_owned()));
+    let group = settings.iter().fold(group, |group, (name, value)| group.set(name, value));
+    Process::start(sim, sim.plan.member_ids().start, apply_alteration(Arc::clone(sim), group)).ended().await;
+}
+
+async fn apply_alteration(sim: Arc<Sim>, group: ConfigAlteration) {
     let alter = || async {
         Admin::new(sim.plan.bootstrap())?.incremental_alter_configs([group.clone()]).await?.all()
     };

@@ -22,7 +22,7 @@ use self::observer::Observer;
 use crate::history::History;
 use crate::memory::AccountGuard;
 use crate::network::{MachineId, Network};
-use crate::plan::{Plan, TOPIC};
+use crate::plan::Plan;
 use crate::rng::SimRng;
 use crate::trace::Trace;
 
@@ -198,15 +198,6 @@ impl Sim {
         for topic in self.registry.cluster_state().topics.keys() {
             self.note_log_config(topic, &mut self.history());
         }
-        // A broker that has missed the deletion of the topic gives its replicas the defaults.
-        let mut history = self.history();
-        if !history.deleted.is_empty() {
-            let (config, known) =
-                (self.log_config(TOPIC), history.cluster.log_configs.entry(TOPIC.to_owned()).or_default());
-            if !known.contains(&config) {
-                known.push(config);
-            }
-        }
     }
 
     fn note_log_config(&self, topic: &str, history: &mut History) {
@@ -215,21 +206,6 @@ impl Sim {
         if !known.contains(&config) && self.registry.cluster_state().topics.contains_key(topic) {
             known.push(config);
         }
-    }
-
-    /// Notes that the topic is about to be deleted.
-    pub(crate) fn note_deleted_topic(&self) {
-        if let Some(topic) = self.registry.cluster_state().topics.get(TOPIC) {
-            self.history().deleted.entry(topic.id).or_insert(self.now());
-        }
-    }
-
-    /// Notes that a broker's disk may have lost records. With `leaves_gaps`, the loss is not limited to the newest records of a log.
-    pub(crate) fn note_disk_loss(&self, broker: i32, leaves_gaps: bool) {
-        self.observer.lock().forget_disk(broker);
-        let cluster = &mut self.history().cluster;
-        cluster.disk_losses.push((self.now(), broker));
-        cluster.damaged_brokers.extend(leaves_gaps.then_some(broker));
     }
 }
 

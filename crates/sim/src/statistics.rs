@@ -20,7 +20,7 @@ const MEASURES: [(&str, u128); 4] = [
 fn measure(history: &History) -> [u128; MEASURES.len()] {
     let failed = history.sent.values().filter(|sent| matches!(sent.outcome, Some((_, Outcome::Failed(_)))));
     let (mut written, mut duplicates, mut delivery) = (BTreeSet::new(), 0, 0);
-    for place in places(history).filter(|place| !place.is_lost) {
+    for place in places(history) {
         if !written.insert(place.record) {
             duplicates += 1;
         } else if let Some(sent) = history.sent.get(&place.record)
@@ -31,8 +31,9 @@ fn measure(history: &History) -> [u128; MEASURES.len()] {
     }
     let (mut polled, mut reading) = (BTreeSet::new(), 0);
     for read in &history.read {
-        if polled.insert((read.topic_id, read.partition, read.offset))
-            && let Some(at) = history.committed_at(read.topic_id, read.partition, read.offset)
+        if polled.insert((read.topic, read.partition, read.offset))
+            && let Some(at) =
+                history.committed_at(history.archive.topic_id(read.topic), read.partition, read.offset)
         {
             reading = read.at.saturating_sub(at).as_millis().max(reading);
         }

@@ -7,7 +7,7 @@ use milena::ErrorCode;
 
 use super::producers::{Conditions, Place, places};
 use super::verdict::{Check, Verdict};
-use crate::history::{Excuse, History, Outcome, RecordId, Sent, TOPIC};
+use crate::history::{History, Outcome, RecordId, Sent};
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut found: BTreeMap<RecordId, Vec<Place>> = BTreeMap::new();
@@ -18,8 +18,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let places = found.get(id).map_or(&[][..], Vec::as_slice);
         let violation =
             judge(sent, places, conditions).map(|kind| format!("{kind}: {id:?} is at {places:?}: {sent:?}"));
-        let is_excused = violation.is_some() && is_destroyed(history, sent);
-        verdict.judge(Check::RecordResults, is_excused.then_some(Excuse::LostRecords), violation);
+        verdict.judge(Check::RecordResults, None, violation);
     }
 }
 
@@ -55,18 +54,4 @@ fn judge(sent: &Sent, places: &[Place], conditions: &Conditions<'_>) -> Option<&
         return None;
     }
     Some(if places.is_empty() { "lost" } else { "moved" })
-}
-
-/// Whether a damaged broker has lost the segment with an acknowledged record. If that was the only copy, the record was never seen as
-/// committed. But as in Kafka, the broker still knows its sequence number, and acknowledges a retry.
-fn is_destroyed(history: &History, sent: &Sent) -> bool {
-    let Some((_, Outcome::Acknowledged { partition: Some(partition), offset: Some(offset) })) = sent.outcome
-    else {
-        return false;
-    };
-    let logs = history.archive.topic_ids(TOPIC).filter_map(|id| history.archive.logs.get(&(id, partition)));
-    let mut removals = logs.flat_map(|log| &log.removals);
-    removals.any(|removal| {
-        history.cluster.damaged_brokers.contains(&removal.broker) && removal.start_offset > offset
-    })
 }

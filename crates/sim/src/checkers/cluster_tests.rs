@@ -7,7 +7,7 @@ use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 use milena_storage::LogConfig;
 
-use super::{durability, replicas};
+use super::{Verdict, damage, durability, replicas};
 use crate::history::{ArchivedLog, Compactable, History, Loss, Removal, StoredLog, UnderReplicatedCommit};
 use crate::plan::{TOPIC, secs};
 use crate::sim::client_clock_ms;
@@ -55,8 +55,7 @@ fn found(settings: &[(&str, &str)], kept: &[u8], change: impl FnOnce(&mut Histor
     let batches = kept.iter().map(|offset| batch(*offset, 0)).collect();
     history.cluster.stored.push(StoredLog { broker: 1, view, batches });
     change(&mut history);
-    let violations =
-        super::Verdict::of(&history, &[durability::check]).into_iter().chain(replicas::check(&history));
+    let violations = Verdict::of(&history, &[durability::check, replicas::check]).into_iter();
     violations.map(|violation| violation.split_once(':').unwrap().0.to_owned()).collect()
 }
 
@@ -82,38 +81,8 @@ fn checker_finds_wrong_compaction() {
 }
 
 #[test]
-fn missing_tombstone_counts_as_lost_if_its_key_is_still_there() {
-    for (kept, lost) in [(&[2][..], 0), (&[1, 2], 1)] {
-        found(&[("cleanup.policy", "compact")], kept, |history| {
-            let stored = history.cluster.stored[0].batches.clone();
-            assert_eq!(log(history).take_missing(&stored, 0, 4).len(), lost);
-        });
-    }
-}
-
-#[test]
-fn late_commit_is_lost_if_a_newer_leader_has_written_up_to_its_offset() {
-    for (last_epoch, lost) in [(0, 0), (1, 1)] {
-        let mut log = ArchivedLog { late_commits: vec![batch(1, 0)], ..ArchivedLog::default() };
-        log.push(batch(0, last_epoch), Duration::ZERO);
-        log.resolve_late_commits(secs(1));
-        assert_eq!((log.losses.len(), log.batches.len()), (lost, 2 - lost));
-    }
-}
-
-#[test]
-fn batch_below_the_start_is_lost_if_the_new_leader_continues_an_older_epoch() {
-    for (first_epoch, lost) in [(0, 1), (1, 0), (2, 0)] {
-        let mut log = ArchivedLog::default();
-        log.push(batch(0, 1), Duration::ZERO);
-        assert_eq!(log.take_missing(&[batch(2, first_epoch)], 2, 3).len(), lost);
-    }
-}
-
-#[test]
 fn checker_finds_early_retention() {
-    let removal =
-        Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100, is_damage: false };
+    let removal = Removal { at: secs(10), broker: 1, start_offset: 2, remaining_bytes: 100 };
     let after = |setting| found(&[setting], ALL, |history| log(history).removals.push(removal));
     assert_eq!([after(("retention.ms", "8999")), after(("retention.bytes", "100"))], [NONE, NONE]);
     assert_eq!(after(("retention.ms", "9000")), ["removed too early"]);
@@ -121,23 +90,44 @@ fn checker_finds_early_retention() {
 }
 
 #[test]
-fn checker_finds_a_loss_that_no_fault_explains() {
-    let after = |is_unclean, has_lost_disk: bool, complete_below| {
-        found(&[("unclean.leader.election.enable", is_unclean)], &[0, 1], |history| {
-            let batches = log(history).take_missing(&[batch(0, 0), batch(1, 0), batch(2, 1)], 0, 3);
-            log(history).losses.push(Loss {
-                at: secs(9),
-                leader: 1,
-                batches,
-                holders: vec![(2, complete_below)],
-            });
-            assert_eq!(history.lost_from(ID, 0), Some(2));
-            history.cluster.disk_losses.extend(has_lost_disk.then_some((secs(8), 1)));
+fn checker_finds_a_leader_that_lacks_committed_records() {
+    let after = |stored: &[RecordBatch], offsets| {
+        found(&[], ALL, |history| {
+            let batches = log(history).take_missing(stored, offsets);
+            log(history).losses.push(Loss { at: secs(9), leader: 1, batches });
         })
     };
-    assert_eq!([after("true", false, 4), after("false", true, 2)], [NONE, NONE]);
-    assert_eq!(after("false", false, 2), ["lost committed records"]);
-    assert_eq!(after("false", true, 3), ["incomplete leader"]);
+    let log =
+        |epochs: &[(u8, i32)]| Vec::from_iter(epochs.iter().map(|(offset, epoch)| batch(*offset, *epoch)));
+    assert_eq!(after(&log(&[(2, 0), (3, 0)]), 2..4), NONE);
+    for (stored, offsets) in
+        [(log(&[(2, 0)]), 2..3), (log(&[(2, 0), (3, 1)]), 2..4), (log(&[(1, 0), (3, 0)]), 1..4)]
+    {
+        assert_eq!(after(&stored, offsets), ["lost committed records"]);
+    }
+}
+
+#[test]
+fn replicas_must_agree_after_damage() {
+    let differ = |has_damaged_segments, batches: Vec<RecordBatch>| {
+        let mut violations = Vec::new();
+        found(&[], ALL, |history| {
+            let mut damaged = History { cluster: history.cluster.clone(), ..History::default() };
+            damaged.cluster.has_damaged_segments = has_damaged_segments;
+            damaged.cluster.stored.push(StoredLog {
+                broker: 2,
+                batches,
+                ..history.cluster.stored[0].clone()
+            });
+            violations = Verdict::of(&damaged, &[damage::check]);
+        });
+        !violations.is_empty()
+    };
+    let with_gap = || vec![batch(0, 0), batch(2, 0), batch(3, 0)];
+    assert!(!differ(false, ALL.iter().map(|offset| batch(*offset, 0)).collect()));
+    assert!(differ(false, with_gap()));
+    assert!(!differ(true, with_gap()));
+    assert!(differ(true, vec![batch(0, 0), batch(1, 0), batch(2, 0), batch(3, 1)]));
 }
 
 #[test]

@@ -4,28 +4,19 @@ use std::time::Duration;
 
 use milena::ErrorKind;
 use milena::consumer::StartAt;
-use milena_protocol::Uuid;
 
 use super::{Verdict, consumed, group, positions};
 use crate::history::Step::{Assigned, EpochEnd, GotReader, Handled, OutOfRange, Paused, Released, Sought};
-use crate::history::{
-    CommitResponse, ConsumerId, ConsumerState, History, Loss, OFFSETS_TOPIC, Point, Release, Step,
-};
+use crate::history::{CommitResponse, ConsumerId, ConsumerState, History, Release, Step};
 
-const OLD: Uuid = Uuid([1; 16]);
-const NEW: Uuid = Uuid([2; 16]);
 const STORES: (&str, &str) = ("enable.auto.offset.store", "false");
 
-fn at(offset: i64) -> Point {
-    Point { topic_id: OLD, offset }
-}
-
 fn returned(offset: i64) -> Step {
-    Step::Returned(at(offset))
+    Step::Returned(offset)
 }
 
 fn commit(offset: i64) -> Step {
-    Step::Commit(at(offset), CommitResponse::Accepted(0))
+    Step::Commit(offset, CommitResponse::Accepted(0))
 }
 
 fn first(offset: i64) -> Step {
@@ -37,24 +28,18 @@ fn history(setting: (&'static str, &str), steps: &[Step], rival: std::ops::Range
     let settings = [("group.id", "g"), ("auto.offset.reset", "earliest"), setting];
     let settings = settings.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
     let mut history = History::default();
-    history.archive.topics.push(("orders".to_owned(), OLD));
+
     history.consumers.consumers = vec![ConsumerState { settings, ..ConsumerState::default() }; 2];
-    let start = [
-        Assigned(StartAt::Committed),
-        Step::LookedUp(at(-1), 1),
-        first(0),
-        returned(0),
-        returned(1),
-        Handled(3),
-    ];
+    let start =
+        [Assigned(StartAt::Committed), Step::LookedUp(-1, 1), first(0), returned(0), returned(1), Handled(3)];
     for (id, step) in start.iter().chain(steps).enumerate() {
         let consumer =
             ConsumerId(usize::from(id.checked_sub(start.len()).is_some_and(|index| rival.contains(&index))));
         let step = match step {
-            Step::Commit(point, CommitResponse::Accepted(_)) => {
-                Step::Commit(*point, CommitResponse::Accepted(id + 1))
+            Step::Commit(offset, CommitResponse::Accepted(_)) => {
+                Step::Commit(*offset, CommitResponse::Accepted(id + 1))
             }
-            Step::LookedUp(point, _) => Step::LookedUp(*point, id),
+            Step::LookedUp(offset, _) => Step::LookedUp(*offset, id),
             Step::Alive(_) => Step::Alive(id),
             step => step.clone(),
         };
@@ -77,7 +62,7 @@ fn check(setting: (&'static str, &str), steps: &[Step], expected: &str) {
 
 #[test]
 fn record_must_be_the_next_one_or_have_a_reason() {
-    let passed = |is_hole| Step::Passed { topic_id: OLD, offsets: 2..3, is_hole };
+    let passed = |is_hole| Step::Passed { offsets: 2..3, is_hole };
     for (steps, expected) in [
         (vec![returned(2)], ""),
         (vec![returned(3)], "skipped, 2 is next"),
@@ -101,12 +86,11 @@ fn record_must_be_the_next_one_or_have_a_reason() {
 #[test]
 fn commit_must_cover_only_handled_records() {
     let confirmed = Step::Confirmed { called: 7, offset: 1 };
-    let again =
-        [Released(Release::Revoked), Assigned(StartAt::Committed), Step::LookedUp(at(-1), 0), first(0)];
+    let again = [Released(Release::Revoked), Assigned(StartAt::Committed), Step::LookedUp(-1, 0), first(0)];
     for (steps, expected) in [
         (vec![commit(1)], ""),
         (vec![commit(2)], "committed before it was handled"),
-        (vec![Step::Commit(Point { topic_id: NEW, offset: 1 }, CommitResponse::Unknown)], "committed before"),
+        (vec![Step::Commit(2, CommitResponse::Unknown)], "committed before"),
         (vec![Sought(StartAt::Offset(9)), commit(9)], "committed before"),
         (vec![returned(2), Sought(StartAt::Offset(0)), returned(0), returned(1), Handled(6), commit(2)], ""),
         (
@@ -126,8 +110,7 @@ fn commit_must_cover_only_handled_records() {
 
 #[test]
 fn new_reader_must_start_at_a_confirmed_commit() {
-    let steps =
-        |response| [Step::Commit(at(1), response), Released(Release::Dropped), GotReader, returned(1)];
+    let steps = |response| [Step::Commit(1, response), Released(Release::Dropped), GotReader, returned(1)];
     check(("enable.auto.commit", "false"), &steps(CommitResponse::Accepted(0)), "");
     check(("enable.auto.commit", "false"), &steps(CommitResponse::Refused), "wrong first record");
 }
@@ -136,7 +119,7 @@ fn new_reader_must_start_at_a_confirmed_commit() {
 fn partition_must_have_one_owner_that_starts_at_the_commit() {
     let found = |steps: &[Step], rival| violation(&history(STORES, steps, rival));
     let takeover = |offset| {
-        [commit(1), Assigned(StartAt::Committed), Step::LookedUp(at(offset), 0), commit(offset), commit(1)]
+        [commit(1), Assigned(StartAt::Committed), Step::LookedUp(offset, 0), commit(offset), commit(1)]
     };
     assert_eq!(found(&takeover(1)[..4], 1..4), "");
     assert!(found(&takeover(0)[..4], 1..4).starts_with("wrong start"));
@@ -149,18 +132,4 @@ fn partition_must_have_one_owner_that_starts_at_the_commit() {
         crate::history::ConsumerEvent { consumer: ConsumerId(0), ..history.consumers.events[7].clone() };
     history.consumers.events.insert(8, alive);
     assert!(violation(&history).starts_with("two owners in callbacks"));
-}
-
-#[test]
-fn lost_offsets_excuse_only_the_start_that_follows_the_loss() {
-    let steps = [commit(1), Assigned(StartAt::Committed), Step::LookedUp(at(-1), 0), first(0), commit(0)];
-    for (lost_at, expected) in [(1, "wrong start"), (3, ""), (5, "wrong start")] {
-        let mut history = history(STORES, &steps, 1..5);
-        for (id, event) in history.consumers.events.iter_mut().enumerate() {
-            event.at = Duration::from_secs(if id <= 6 { 2 } else { 4 });
-        }
-        let log = history.archive.log_mut(OFFSETS_TOPIC, NEW, 0);
-        log.losses.push(Loss { at: Duration::from_secs(lost_at), ..Loss::default() });
-        assert_eq!(violation(&history).split(':').next(), Some(expected), "lost at {lost_at} s");
-    }
 }

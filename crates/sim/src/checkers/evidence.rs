@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 use milena::consumer::StartAt;
-use milena_protocol::Uuid;
 
-use crate::history::{EventId, Point, Step};
+use crate::history::{EventId, Step};
 
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
@@ -16,7 +15,7 @@ pub(super) struct Evidence<'a> {
     /// auto.offset.reset.
     reset: &'a str,
     /// The offsets that held nothing to deliver to this consumer.
-    passed: Vec<(Uuid, Range<i64>)>,
+    passed: Vec<Range<i64>>,
     responses: Vec<(EventId, &'a Step)>,
 }
 
@@ -27,7 +26,7 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn add(&mut self, id: EventId, step: &'a Step) {
         match step {
-            Step::Passed { topic_id, offsets, .. } => self.passed.push((*topic_id, offsets.clone())),
+            Step::Passed { offsets, .. } => self.passed.push(offsets.clone()),
             Step::OutOfRange(_) | Step::Listed { .. } | Step::EpochEnd(_) | Step::LookedUp(..) => {
                 self.responses.push((id, step));
             }
@@ -41,22 +40,21 @@ impl<'a> Evidence<'a> {
     }
 
     /// Whether no record lies between two offsets.
-    pub(super) fn leads_to(&self, from: Point, to: Point) -> bool {
-        let mut offset = from.offset;
-        while offset < to.offset {
-            let mut passed = self.passed.iter();
-            match passed.find(|(id, offsets)| to.may_be_in(*id) && offsets.contains(&offset)) {
-                Some((_, offsets)) => offset = offsets.end,
+    pub(super) fn leads_to(&self, from: i64, to: i64) -> bool {
+        let mut offset = from;
+        while offset < to {
+            match self.passed.iter().find(|offsets| offsets.contains(&offset)) {
+                Some(offsets) => offset = offsets.end,
                 None => return false,
             }
         }
-        from.offset <= to.offset && from.may_be_in(to.topic_id)
+        from <= to
     }
 
     /// Whether a broker has reported that a position is not in its log, or that the group has none.
     pub(super) fn has_lost_position(&self) -> bool {
         self.since(0).any(|step| match step {
-            Step::LookedUp(point, _) => point.offset < 0,
+            Step::LookedUp(offset, _) => *offset < 0,
             step => matches!(step, Step::OutOfRange(_) | Step::EpochEnd(_)),
         })
     }
@@ -69,7 +67,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// The offsets that a start position may have resolved to, according to the responses after `since`.
-    pub(super) fn resolve(&self, start: StartAt, since: EventId) -> Vec<Point> {
+    pub(super) fn resolve(&self, start: StartAt, since: EventId) -> Vec<i64> {
         let firsts = || self.listed(since, |timestamp| timestamp == EARLIEST);
         let ends = || self.listed(since, |timestamp| timestamp == LATEST);
         let by_time = || self.listed(since, |timestamp| timestamp >= 0);
@@ -84,18 +82,18 @@ impl<'a> Evidence<'a> {
             StartAt::Timestamp(_) => by_time().collect(),
             _ => {
                 let committed = self.since(since).filter_map(|step| match step {
-                    Step::LookedUp(point, _) => Some(*point),
+                    Step::LookedUp(offset, _) => Some(*offset),
                     _ => None,
                 });
-                let start = |point: Point| if point.offset < 0 { self.resets(since) } else { vec![point] };
+                let start = |offset: i64| if offset < 0 { self.resets(since) } else { vec![offset] };
                 return committed.flat_map(start).collect();
             }
         };
-        offsets.into_iter().filter(|offset| *offset >= 0).map(Point::anywhere).collect()
+        offsets.into_iter().filter(|offset| *offset >= 0).collect()
     }
 
     /// The offsets that auto.offset.reset can mean.
-    fn resets(&self, since: EventId) -> Vec<Point> {
+    fn resets(&self, since: EventId) -> Vec<i64> {
         match self.reset {
             "none" => Vec::new(),
             "earliest" => self.resolve(StartAt::Beginning, since),
@@ -105,24 +103,17 @@ impl<'a> Evidence<'a> {
     }
 
     /// Whether a consumer can come from one of the offsets `from` to the offset `to` without skipping a record that it could read.
-    pub(super) fn allows(&self, mut from: Vec<Point>, to: Point, since: EventId, is_new_topic: bool) -> bool {
-        let mut is_reset = is_new_topic;
-        if is_new_topic {
-            from.extend(self.resets(since));
-        }
+    pub(super) fn allows(&self, mut from: Vec<i64>, to: i64, since: EventId) -> bool {
+        let mut is_reset = false;
         for step in self.since(since).filter(|_| self.reset != "none") {
             let is_lost = match *step {
-                Step::OutOfRange(offset) => {
-                    from.iter().any(|from| self.leads_to(*from, Point::anywhere(offset)))
-                }
+                Step::OutOfRange(offset) => from.iter().any(|from| self.leads_to(*from, offset)),
                 Step::EpochEnd(end) if end < 0 => true,
                 // KIP-320: the new leader's log differs from there on.
                 Step::EpochEnd(end)
-                    if from
-                        .iter()
-                        .any(|from| from.offset > end || self.leads_to(*from, Point::anywhere(end + 1))) =>
+                    if from.iter().any(|from| *from > end || self.leads_to(*from, end + 1)) =>
                 {
-                    from.push(Point::anywhere(end));
+                    from.push(end);
                     false
                 }
                 _ => false,

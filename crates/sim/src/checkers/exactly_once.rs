@@ -4,16 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use milena_protocol::ApiKey;
-
-use super::markers::{
-    TransactionState, Written, first_unknown, in_two_topics, interrupted_attempts, written,
-};
+use super::markers::{TransactionState, Written, first_unknown, written};
 use super::verdict::{Check, Verdict};
-use crate::history::{
-    Excuse, History, OFFSETS_TOPIC, ProduceAttempt, ReadPass, RecordId, SendOutcome, TRANSACTIONS_TOPIC,
-    TransactionAttempt, TransactionHistory,
-};
+use crate::history::{Excuse, History, ReadPass, SendOutcome, TransactionAttempt, TransactionHistory};
 use crate::plan::{LEDGER, OUTPUT, TOPIC};
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
@@ -66,10 +59,6 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             }
             _ => (None, None),
         };
-        // The other copy is no longer in the log.
-        let has_lost_copy =
-            kind.is_some() && output.iter().any(|copy| copy.is_lost && copy.index == Some(index));
-        let excuse = excuse.or(unknown.get(&index).copied()).or(has_lost_copy.then_some(Excuse::LostRecords));
         verdict.judge(
             Check::Duplicates,
             excuse,
@@ -98,44 +87,9 @@ fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) 
             };
             let violation =
                 kind.map(|kind| format!("{kind}: record {index}: {:?}: {attempt:?}", records[index]));
-            let mut excuse = unknown.get(&index).copied();
-            if violation.is_some() && !committed.contains_key(&index) {
-                excuse = excuse.or_else(|| reused_sequence(history, index));
-            }
-            if matches!(kind, Some("committed by a zombie" | "committed but missing" | "partly visible")) {
-                excuse = excuse.or_else(|| forgotten_rival(history, attempt));
-            }
-            verdict.judge(Check::Transactions, excuse, violation);
+            verdict.judge(Check::Transactions, unknown.get(&index).copied(), violation);
         }
     }
-}
-
-/// The excuse for a record that a leader mistook for a duplicate, and acknowledged without writing it. A coordinator that has lost its log
-/// gives out an epoch again, so a batch can have the same sequence number as one from before the loss.
-fn reused_sequence(history: &History, index: usize) -> Option<Excuse> {
-    let TransactionHistory { attempts, records, .. } = &history.transactions;
-    let producer = history.instances[attempts[records[index].attempt].instance].machine;
-    let own = history.sent.get(&RecordId { producer, number: index as u64 })?.attempts.last()?;
-    let identity = |of: &ProduceAttempt| (of.topic_id, of.partition, of.producer_id, of.sequence);
-    let mut same = history
-        .sent_by(producer)
-        .flat_map(|sent| &sent.attempts)
-        .filter(|other| identity(other) == identity(own));
-    same.find_map(|earlier| history.lost_state(TRANSACTIONS_TOPIC, earlier.at, own.at))
-}
-
-/// The excuse for a transaction whose producer shared its transactional.id with a second producer, if the coordinator lost its log in the
-/// meantime. The coordinator may have forgotten which of the two was fenced, or may have given both the same epoch.
-fn forgotten_rival(history: &History, attempt: &TransactionAttempt) -> Option<Excuse> {
-    let (own, until) = (&history.instances[attempt.instance], attempt.commit_called_at?);
-    let mut rivals = history.instances.iter().filter(|other| {
-        other.machine == own.machine
-            && other.name != own.name
-            && other.started_at <= until
-            && other.ended_at.is_none_or(|ended_at| ended_at > own.started_at)
-    });
-    rivals
-        .find_map(|rival| history.lost_state(TRANSACTIONS_TOPIC, own.started_at.min(rival.started_at), until))
 }
 
 /// Whether a later producer with the same transactional.id was built before the commit began.
@@ -149,8 +103,6 @@ fn was_fenced(history: &History, attempt: &TransactionAttempt) -> bool {
 
 fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     let inputs = written(history, &[TOPIC, LEDGER]);
-    let ambiguous = in_two_topics(&inputs);
-    // A lost record may have been rewritten at the same offset. In that case we use the lost copy, which comes last in the list.
     let inputs: BTreeMap<_, _> = inputs.iter().map(|input| (input.id, input)).collect();
     let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
     for (record, id) in records.iter().filter_map(|record| Some((record, record.input?))) {
@@ -159,7 +111,7 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
         let violation = violation.then(|| format!("uncommitted input: a processor has read {record:?}"));
         verdict.judge(Check::ReadCommitted, input.and_then(|input| input.excuse()), violation);
     }
-    let (mut results, interrupted) = (BTreeMap::new(), interrupted_attempts(history));
+    let mut results = BTreeMap::new();
     for written in output.iter().filter(|written| written.transaction_state == TransactionState::Committed) {
         if let Some(record) = written.index.and_then(|index| records.get(index))
             && let Some(input) = record.input.and_then(|id| inputs.get(&id))
@@ -169,65 +121,26 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
         {
             let [from, until] =
                 [other.min(record.attempt), other.max(record.attempt)].map(|index| attempts[index].began_at);
-            // A consumer whose position is no longer in the log may start again from the beginning.
-            let was_reset = history.has_lost(input.topic, Some(input.id.partition), Duration::ZERO, until);
-            // The first transaction may have committed its results, while the group coordinator lost its offsets.
-            let excuse = history.lost_offset((input.topic, input.id.partition), from, until).or(interrupted
-                .contains_key(&other.min(record.attempt))
-                .then_some(Excuse::LostCoordinatorState));
+            let excuse = history.expired_offset((input.topic, input.id.partition), from, until);
             let violation =
                 format!("processed twice: {input:?} in transactions {other} and {}", record.attempt);
-            verdict.judge(
-                Check::ExactlyOnce,
-                excuse
-                    .or(was_reset.then_some(Excuse::LostRecords))
-                    .or(ambiguous.contains(&input.id).then_some(Excuse::TopicRecreated))
-                    .or_else(|| read_by_name(history, input, [other, record.attempt])),
-                Some(violation),
-            );
+            verdict.judge(Check::ExactlyOnce, excuse, Some(violation));
         }
     }
-}
-
-/// The excuse for an input of a recreated topic that a processor may have fetched by name, while its metadata still had the old id. It then
-/// starts the new topic again (docs/limits.md).
-fn read_by_name(history: &History, input: &Written, attempts: [usize; 2]) -> Option<Excuse> {
-    let [instance, other] = attempts.map(|index| history.transactions.attempts[index].instance);
-    let fetches_by_name = history.old_versions.get(&ApiKey::Fetch).is_some_and(|offered| *offered < 13);
-    let predecessor = history.archive.topic_ids(input.topic).take_while(|id| *id != input.topic_id).last()?;
-    let may_know_predecessor =
-        history.instances[instance].started_at <= *history.deleted.get(&predecessor)?;
-    (instance == other && fetches_by_name && may_know_predecessor).then_some(Excuse::OldBroker)
 }
 
 fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &mut Verdict) {
     let of_pass = |written: &&Written| (written.topic, written.id.partition) == (pass.topic, pass.partition);
     let log: BTreeMap<_, _> = output.iter().filter(of_pass).map(|written| (written.id, written)).collect();
     let name = format!("{}-{} from offset {}", pass.topic, pass.partition, pass.from);
-    // After a loss, the consumer finds its position out of range, or finds other records below it.
-    let loss = |until| {
-        history
-            .has_lost(pass.topic, Some(pass.partition), Duration::ZERO, until)
-            .then_some(Excuse::LostRecords)
-    };
-    // Before Metadata 9, a consumer has no leader epoch. So a former leader that has lost its disk can make it reset its position, as it
-    // does with Java's consumer.
-    let refusal = |from, until| {
-        let own = (history.instances[pass.instance].machine, (pass.topic, pass.partition));
-        let mut refusals = history.transactions.refusals_without_epoch.iter();
-        refusals
-            .any(|(machine, partition, at)| (*machine, *partition) == own && (from..=until).contains(at))
-            .then_some(Excuse::OldBroker)
-    };
-    let (mut next, mut last_read_at) = (pass.from, Duration::ZERO);
+    let mut next = pass.from;
     for read in &pass.reads {
         let written = log.get(&read.id);
         let record = written.and_then(|written| history.transactions.records.get(written.index?));
         let called_at =
             record.and_then(|record| history.transactions.attempts[record.attempt].commit_called_at);
         let position = std::mem::replace(&mut next, read.id.offset + 1);
-        let previous_read_at = std::mem::replace(&mut last_read_at, read.at);
-        // If retention has passed the position, the reset may go to a new leader that still has older segments.
+
         let was_reset =
             |of: &Written| position < history.log_start_offset(of.topic_id, pass.partition, read.at);
         let (kind, excuse) = match written {
@@ -236,8 +149,8 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
                 (Some("aborted record was read"), written.excuse())
             }
             _ if called_at.is_none_or(|at| at > read.at) => (Some("open record was read"), None),
-            Some(written) if read.id.offset < position && !was_reset(written) => {
-                (Some("read again without a seek"), loss(read.at).or(refusal(previous_read_at, read.at)))
+            Some(written) if read.id.offset < position => {
+                (Some("read again without a seek"), was_reset(written).then_some(Excuse::PositionRemoved))
             }
             _ => (None, None),
         };
@@ -248,13 +161,11 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
     for written in log.values().filter(|written| (pass.from..end).contains(&written.id.offset)) {
         let Written { topic_id, id, .. } = **written;
         if written.transaction_state == TransactionState::Committed
-            && !written.is_lost
             && !read.contains(&id)
             && !history.may_be_removed(topic_id, id.partition, id.offset, at)
         {
-            // The record may have been written at a reused offset after the consumer had already read past it.
             let violation = format!("committed record was skipped: {name}: {written:?}");
-            verdict.judge(Check::ReadCommitted, loss(Duration::MAX), Some(violation));
+            verdict.judge(Check::ReadCommitted, None, Some(violation));
         }
     }
 }
@@ -269,16 +180,14 @@ pub(crate) fn is_finished(history: &History) -> bool {
 /// Finds the work that the programs have not done yet.
 fn check_end(history: &History, verdict: &mut Verdict) {
     let transactions = &history.transactions;
-    // A coordinator that has lost its log never ends the transactions that it has forgotten. They can block partitions and offsets.
-    let lost_state = |topic| history.lost_state(topic, Duration::ZERO, Duration::MAX);
     let stuck = stuck_on_oversized_batches(history);
     let too_large = |machine: u32| stuck.contains(&machine).then_some(Excuse::RequestTooLarge);
     for machine in &transactions.writers {
         let is_done =
             history.instances.iter().any(|instance| instance.machine == *machine && instance.is_done);
         let violation = (!is_done).then(|| format!("no commit after healing: the writer on c{machine}"));
-        let excuse = lost_state(TRANSACTIONS_TOPIC).or(too_large(*machine));
-        verdict.judge(Check::TransactionsEnd, excuse.filter(|_| !is_done), violation);
+
+        verdict.judge(Check::TransactionsEnd, too_large(*machine).filter(|_| !is_done), violation);
     }
     let all = written(history, &[TOPIC, LEDGER, OUTPUT]);
     let firsts = first_unknown(&all);
@@ -301,9 +210,7 @@ fn check_end(history: &History, verdict: &mut Verdict) {
                 });
                 (Some("hanging transaction"), excuse)
             }
-            TransactionState::Committed if is_unread => {
-                (Some("never read"), written.blocked_by(history, &firsts))
-            }
+            TransactionState::Committed if is_unread => (Some("never read"), written.blocked_by(&firsts)),
             _ => (None, written.excuse()),
         };
         verdict.judge(Check::TransactionsEnd, excuse, kind.map(|kind| format!("{kind}: {written:?}")));
@@ -314,58 +221,39 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     let results = all.iter().filter(|written| written.transaction_state == TransactionState::Committed);
     let processed: BTreeSet<_> =
         results.filter_map(|written| transactions.records.get(written.index?)?.input).collect();
-    // The inputs that may have one more result than the log shows, and those whose offsets may be committed without their results.
-    let (unknown, interrupted) = (unknown_records(&all), interrupted_attempts(history));
-    let (mut touched, mut cut_off) = (BTreeMap::new(), BTreeSet::new());
-    for (index, record) in transactions.records.iter().enumerate() {
-        touched.extend(record.input.zip(unknown.get(&index).copied()));
-        cut_off.extend(record.input.filter(|_| interrupted.contains_key(&record.attempt)));
-    }
-    let (starts, lost_state) =
-        (starts(history), lost_state(TRANSACTIONS_TOPIC).or(lost_state(OFFSETS_TOPIC)));
+    // The inputs that may have one more result than the log shows.
+    let unknown = unknown_records(&all).into_iter();
+    let touched: BTreeMap<_, _> = unknown
+        .filter_map(|(index, excuse)| Some((transactions.records.get(index)?.input?, excuse)))
+        .collect();
+    let starts = starts(history);
     let inputs = || {
         all.iter()
             .filter(|input| input.topic != OUTPUT && input.transaction_state == TransactionState::Committed)
     };
-    // A producer can repeat a batch in a recreated topic, at the same offsets. A result does not show which of the copies was read.
-    let mut copies = BTreeMap::<_, usize>::new();
-    inputs().for_each(|input| *copies.entry(input.id).or_default() += 1);
-    // By partition: the offsets of the first and of the last input with a result.
-    let mut spans = BTreeMap::new();
-    for Written { topic_id, id, .. } in
-        inputs().filter(|input| processed.contains(&input.id) && copies[&input.id] == 1)
-    {
-        let (first, last) = spans.entry((*topic_id, id.partition)).or_insert((id.offset, id.offset));
-        (*first, *last) = (id.offset.min(*first), id.offset.max(*last));
-    }
+    // By topic and partition: the offset of the last input with a result.
+    let with_result = inputs().filter(|input| processed.contains(&input.id));
+    let lasts: BTreeMap<_, _> =
+        with_result.map(|input| ((input.topic, input.id.partition), input.id.offset)).collect();
     for input in inputs() {
-        let (span, touched) =
-            (spans.get(&(input.topic_id, input.id.partition)), touched.get(&input.id).copied());
+        let (last, touched) =
+            (lasts.get(&(input.topic, input.id.partition)), touched.get(&input.id).copied());
         if processed.contains(&input.id) {
             verdict.judge(Check::ExactlyOnce, touched, None);
             verdict.judge(Check::TransactionsEnd, None, None);
-        } else if is_owed(history, &starts, span.map(|(first, _)| *first), input) {
-            let excuse = touched
-                .or(cut_off.contains(&input.id).then_some(Excuse::LostCoordinatorState))
-                .or_else(|| excuse_skipped(history, input));
-            let blocked = input
-                .blocked_by(history, &firsts)
-                .or_else(|| unnoticed_partition(history, input).filter(|_| span.is_none()));
+        } else if is_owed(history, &starts, input) {
+            let excuse = touched.or_else(|| excuse_skipped(history, input));
             let violation = Some(format!("never processed: {input:?}"));
-            if span.is_some_and(|(_, last)| *last > input.id.offset) {
-                // After a loss, the partition may have used an offset again that the processors had passed.
-                let reuse = blocked.filter(|blocked| *blocked == Excuse::LostRecords);
-                verdict.judge(Check::ExactlyOnce, excuse.or(reuse), violation);
+            if last.is_some_and(|last| *last > input.id.offset) {
+                verdict.judge(Check::ExactlyOnce, excuse, violation);
             } else {
                 // No later input has a result, so the processors have not skipped this one. They are stuck before it.
                 verdict.judge(Check::ExactlyOnce, touched, None);
+                let unnoticed = unnoticed_partition(history, input).filter(|_| last.is_none());
                 let mut processors = stuck.iter().filter(|machine| !transactions.writers.contains(machine));
                 let too_large = processors.next().map(|_| Excuse::RequestTooLarge);
-                verdict.judge(
-                    Check::TransactionsEnd,
-                    excuse.or(blocked).or(lost_state).or(too_large),
-                    violation,
-                );
+                let excuse = excuse.or(input.blocked_by(&firsts)).or(unnoticed).or(too_large);
+                verdict.judge(Check::TransactionsEnd, excuse, violation);
             }
         }
     }
@@ -373,10 +261,8 @@ fn check_end(history: &History, verdict: &mut Verdict) {
 
 /// The excuse for an input in a partition that its topic did not have at first, if the group has no leader that could notice it.
 fn unnoticed_partition(history: &History, input: &Written) -> Option<Excuse> {
-    let first_topic = history.archive.topic_ids(input.topic).next()?;
-    let is_new = history.cluster.added_partitions.contains(&input.id.partition)
-        || !history.archive.logs.contains_key(&(first_topic, input.id.partition));
-    (input.topic == TOPIC && is_new && history.may_lack_group_leader()).then_some(Excuse::OldBroker)
+    let is_added = input.topic == TOPIC && history.cluster.added_partitions.contains(&input.id.partition);
+    (is_added && history.may_lack_group_leader()).then_some(Excuse::ReusedAssignment)
 }
 
 /// The machines that have sent a batch above socket.request.max.bytes since the healing, and whose later transactions have all failed.
@@ -410,37 +296,21 @@ fn starts(history: &History) -> BTreeMap<(String, i32), i64> {
     starts
 }
 
-/// Whether the settings promise a result for an input. `first_processed` is the offset of its partition's first input with a result.
-fn is_owed(
-    history: &History,
-    starts: &BTreeMap<(String, i32), i64>,
-    first_processed: Option<i64>,
-    input: &Written,
-) -> bool {
+/// Whether the settings promise a result for an input.
+fn is_owed(history: &History, starts: &BTreeMap<(String, i32), i64>, input: &Written) -> bool {
     // A position that is no longer in the log is reset to its end.
     let is_after = |start: &i64| {
         input.id.offset >= *start
             && !history.may_be_removed(input.topic_id, input.id.partition, *start, Duration::MAX)
     };
-    // Positions have only the topic's name. In a topic that was recreated, auto.offset.reset has chosen another start.
-    let is_first_topic = history.archive.topic_ids(input.topic).next() == Some(input.topic_id);
-    let start = if is_first_topic {
-        starts.get(&(input.topic.to_owned(), input.id.partition))
-    } else {
-        first_processed.as_ref()
-    };
+    let start = starts.get(&(input.topic.to_owned(), input.id.partition));
     input.is_kept(history) && (history.transactions.rules.starts_at_beginning || start.is_some_and(is_after))
 }
 
-/// The excuse for an input that the processors have passed without a result.
+/// The excuse for an input that the processors have passed without a result, because auto.offset.reset has applied again.
 fn excuse_skipped(history: &History, input: &Written) -> Option<Excuse> {
-    let rules = &history.transactions.rules;
-    // Offsets that are committed by topic name can be applied to a recreated topic before the client knows of it (docs/limits.md).
-    if (!rules.has_v2 || rules.has_old_brokers) && input.is_below_stray_offset(history) {
-        Some(Excuse::TopicRecreated)
-    } else if rules.starts_at_beginning {
-        None
-    } else {
-        history.lost_offset((input.topic, input.id.partition), Duration::ZERO, Duration::MAX)
+    if history.transactions.rules.starts_at_beginning {
+        return None;
     }
+    history.expired_offset((input.topic, input.id.partition), Duration::ZERO, Duration::MAX)
 }

@@ -49,7 +49,9 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         }
     }
     for read in history.read.iter().filter(|read| history.prompt_consumers.contains(&read.consumer)) {
-        if let Some(committed_at) = history.committed_at(read.topic_id, read.partition, read.offset) {
+        if let Some(committed_at) =
+            history.committed_at(history.archive.topic_id(read.topic), read.partition, read.offset)
+        {
             judge(
                 (read.consumer, read.partition, read.offset),
                 committed_at,

@@ -14,9 +14,7 @@ use super::producers::{Conditions, LATENESS_MAX, on_the_wire};
 use super::verdict::{Check, Verdict};
 use crate::history::{
     Excuse, Failure, History, Outcome, OutputRecord, ProduceAttempt, ProducerHistory, Queued, RecordId, Sent,
-    TOPIC,
 };
-use crate::plan::{LEDGER, OUTPUT};
 
 /// The time in which a healthy cluster acknowledges the largest burst.
 const HEALTHY_DELIVERY: Duration = Duration::from_secs(5);
@@ -67,7 +65,7 @@ impl FailedRecord<'_> {
         if self.failure.kind == ErrorKind::Closed {
             return machine.close_deadlines.get(&queued.client).is_some_and(|end| *end <= self.at);
         }
-        self.has_reason(queued, TOPIC, machine.promises.retries, machine.promises.delivery_timeout)
+        self.has_reason(queued, machine.promises.retries, machine.promises.delivery_timeout)
     }
 
     /// A record may also fail with its transaction or its producer. The root cause is checked separately: here if it is another record, and
@@ -75,7 +73,7 @@ impl FailedRecord<'_> {
     fn has_reason_in_transaction(&self, queued: Queued) -> bool {
         let instance = &self.history.instances[queued.client as usize];
         let records = &self.history.transactions.records;
-        let OutputRecord { attempt, topic, .. } = records[self.id.number as usize];
+        let OutputRecord { attempt, .. } = records[self.id.number as usize];
         // A transaction cannot start a new sequence, so a failed batch makes the leader refuse those behind it.
         let is_gap = |failure: &Failure| failure.code == Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
         let follows_failure = self.history.sent_by(self.id.producer).any(|other| {
@@ -88,18 +86,14 @@ impl FailedRecord<'_> {
         let attempts = &self.history.transactions.attempts;
         let has_gone_on =
             attempts.iter().any(|later| later.instance == queued.client as usize && later.began_at > self.at);
-        // A transaction cannot go on in a topic that was recreated, because its earlier records are gone.
-        let has_lost_topic = self.failure.code == Some(ErrorCode::UNKNOWN_TOPIC_ID)
-            && self.history.archive.topic_ids(topic).count() > 1;
         self.failure.is_fatal
-            || has_lost_topic
             || (self.failure.kind == ErrorKind::Aborted && attempts[attempt].is_committed != Some(true))
             || (self.failure.kind == ErrorKind::Closed && !has_gone_on)
             || (is_gap(self.failure) && follows_failure)
-            || self.has_reason(queued, topic, instance.retries, instance.delivery_timeout)
+            || self.has_reason(queued, instance.retries, instance.delivery_timeout)
     }
 
-    fn has_reason(&self, queued: Queued, topic: &str, retries: u32, delivery_timeout: Duration) -> bool {
+    fn has_reason(&self, queued: Queued, retries: u32, delivery_timeout: Duration) -> bool {
         let Self { history, id, sent, failure, at } = *self;
         // An attempt is not seen on the wire if its connection ends before the request is written completely.
         let disconnects = history.disconnects.get(&id.producer).into_iter().flatten();
@@ -111,7 +105,7 @@ impl FailedRecord<'_> {
         match (failure.kind, failure.code) {
             (ErrorKind::Timeout, None) => sent.at + delivery_timeout <= at,
             (ErrorKind::Unreachable, None) => has_no_retries,
-            (ErrorKind::UnknownPartition, None) => self.has_lost_its_partition(),
+
             (ErrorKind::Unsupported, None) => {
                 permanent.any(|error| error.code == ErrorCode::UNSUPPORTED_VERSION)
             }
@@ -120,27 +114,10 @@ impl FailedRecord<'_> {
             (_, Some(code)) if permanent.any(|error| error.code == code) => true,
             // This error needs an outside cause. Without one, the client has sent wrong sequence numbers.
             (_, Some(code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) => {
-                sent.has_response(code)
-                    && (self.was_producer_forgotten()
-                        || history.has_lost(topic, failure.partition, self.last_acknowledged_at(queued), at))
+                sent.has_response(code) && self.was_producer_forgotten()
             }
             (_, Some(code)) => sent.has_response(code),
         }
-    }
-
-    /// Returns the time from which a loss can have left a gap before the record. That is when the producer sent the last acknowledged batch
-    /// before it, with the same id and epoch. Without such a batch, it is when the record was queued.
-    fn last_acknowledged_at(&self, queued: Queued) -> Duration {
-        let sequence = |attempt: &ProduceAttempt| {
-            (attempt.topic_id, attempt.partition, attempt.producer_id, attempt.sequence.0)
-        };
-        let own = self.sent.attempts.last().map(sequence);
-        let attempts = self.history.sent_by(self.id.producer).flat_map(|sent| &sent.attempts);
-        let is_acknowledged = |attempt: &ProduceAttempt| {
-            attempt.response.is_some_and(|(_, code)| code.is_ok()) && attempt.at <= queued.at
-        };
-        let earlier = attempts.filter(|attempt| Some(sequence(attempt)) == own && is_acknowledged(attempt));
-        earlier.map(|attempt| attempt.at).max().unwrap_or(queued.at)
     }
 
     /// Whether a leader of the record's partition has reported, between the first attempt and the failure, that it lacks the producer.
@@ -179,24 +156,6 @@ impl FailedRecord<'_> {
             && self.sent.attempts.iter().skip(1).any(is_too_large)
     }
 
-    /// Whether the topic was created more than once, and at least once without the record's partition. A broker that lags behind can
-    /// still report that one. The archive does not know a topic that was deleted again before any broker had its log.
-    fn has_lost_its_partition(&self) -> bool {
-        let History { archive, cluster, deleted, .. } = self.history;
-        let Some(partition) = self.failure.partition else { return false };
-        let never_stored =
-            deleted.keys().copied().filter(|id| archive.topics.iter().all(|(_, known)| known != id));
-        let still_lacks_it = |id| !archive.logs.contains_key(&(id, partition));
-        // After the cluster was wiped, a transactional program can create its own topics again, with fewer partitions.
-        let topics: &[_] =
-            if self.history.producers.contains_key(&self.id.producer) { &[TOPIC] } else { &[OUTPUT, LEDGER] };
-        topics.iter().any(|&topic| {
-            archive.topic_ids(topic).count() > 1
-                && (topic == TOPIC && cluster.added_partitions.contains(&partition)
-                    || archive.topic_ids(topic).chain(never_stored.clone()).any(still_lacks_it))
-        })
-    }
-
     /// The kind of the violation, if the cluster has worked for long enough to take the record.
     fn avoidable_kind(&self, conditions: &Conditions<'_>) -> Option<&'static str> {
         let Self { history, sent, failure, .. } = *self;
@@ -224,10 +183,7 @@ impl FailedRecord<'_> {
         if self.failure.is_fatal && injected.any(|error| Some(error.code) == self.failure.code) {
             return Some(Excuse::InjectedError);
         }
-        if self.has_waited_behind_backlog(machine) {
-            return Some(Excuse::Backlog);
-        }
-        self.has_lost_its_partition().then_some(Excuse::TopicRecreated)
+        self.has_waited_behind_backlog(machine).then_some(Excuse::Backlog)
     }
 
     /// Whether the record has timed out although the partition's leader acknowledged earlier batches of its producer without a pause,

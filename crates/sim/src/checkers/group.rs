@@ -2,19 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    CommitResponse, ConsumerEvent, ConsumerId, EventId, Excuse, History, OFFSETS_TOPIC, Partition, Point,
-    Release, Step,
+    CommitResponse, ConsumerEvent, ConsumerId, EventId, Excuse, History, Partition, Release, Step,
 };
 
 /// An offset in an OffsetCommit request.
 struct SentCommit {
     id: EventId,
     consumer: ConsumerId,
-    point: Point,
+    offset: i64,
     response: CommitResponse,
 }
 
@@ -30,26 +28,6 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     check_callbacks(history, verdict);
 }
 
-/// The excuse for two owners of a partition, of which the first got it at `from`, and both had it at `until`.
-///
-/// `shared_name` is the name of its topic, unless both are known to have the same topic id.
-fn excuse_two_owners(
-    history: &History,
-    from: Duration,
-    until: Duration,
-    shared_name: Option<&str>,
-) -> Option<Excuse> {
-    // With KIP-848, the partitions of a new topic do not wait for the owners of the deleted topic with that name. Callbacks have only
-    // the name, and so have older commits.
-    if shared_name.is_some_and(|topic| history.was_deleted(topic, until))
-        && history.group.protocols.contains(&true)
-    {
-        return Some(Excuse::TopicRecreated);
-    }
-    // A coordinator that has lost its log uses generations again, and brings back members that were removed.
-    history.lost_state(OFFSETS_TOPIC, from, until)
-}
-
 fn check_generations(history: &History, verdict: &mut Verdict) {
     let mut owners = BTreeMap::<_, Vec<_>>::new();
     for ((generation, topic, partition, client), &(from, until)) in &history.group.assigned {
@@ -63,11 +41,7 @@ fn check_generations(history: &History, verdict: &mut Verdict) {
             let violation = format!(
                 "two owners in a generation: c{other} and c{client} have {topic}-{partition} in {generation}"
             );
-            verdict.judge(
-                Check::Owners,
-                recreation.or(excuse_two_owners(history, from, until, None)),
-                Some(violation),
-            );
+            verdict.judge(Check::Owners, recreation, Some(violation));
         }
         others.push((client, from, until));
     }
@@ -84,13 +58,13 @@ fn check_commits(history: &History, verdict: &mut Verdict) {
         let earlier = commits.entry(*partition).or_default();
         match *step {
             Step::Sought(_) => drop(starts.insert((*consumer, *partition), (id, None))),
-            Step::LookedUp(point, sent) => {
+            Step::LookedUp(offset, sent) => {
                 starts.insert(
                     (*consumer, *partition),
-                    (id, Some(judge_start(history, earlier, event, point, sent))),
+                    (id, Some(judge_start(history, earlier, event, offset, sent))),
                 );
             }
-            Step::Commit(point, response) => {
+            Step::Commit(offset, response) => {
                 if let (CommitResponse::Accepted(_), Some((start, judgement))) =
                     (response, starts.get_mut(&(*consumer, *partition)))
                 {
@@ -100,40 +74,19 @@ fn check_commits(history: &History, verdict: &mut Verdict) {
                     let mut since = earlier.iter().rev().take_while(|other| other.id > *start);
                     let rival =
                         since.find(|other| other.consumer != *consumer && other.is_accepted_before(id));
-                    let excuse = rival.and_then(|other| {
-                        // A classic member of a converted group identifies topics by name, not by id.
-                        let is_same_topic = !point.topic_id.is_zero()
-                            && other.point.topic_id == point.topic_id
-                            && !history.group.protocols.contains(&false);
-                        let until = if let CommitResponse::Accepted(end) = response {
-                            time_of(events, end)
-                        } else {
-                            event.at
-                        };
-                        excuse_two_owners(
-                            history,
-                            events[*start].at,
-                            until,
-                            (!is_same_topic).then_some(event.partition.0),
-                        )
-                    });
                     let violation = rival.map(|other| {
                         format!("two owners at a time: {event:?} has started before {:?}", events[other.id])
                     });
-                    verdict.judge(Check::Owners, excuse, violation);
+                    verdict.judge(Check::Owners, None, violation);
                     if rival.is_some() {
                         *start = id;
                     }
                 }
-                earlier.push(SentCommit { id, consumer: *consumer, point, response });
+                earlier.push(SentCommit { id, consumer: *consumer, offset, response });
             }
             _ => {}
         }
     }
-}
-
-fn time_of(events: &[ConsumerEvent], id: EventId) -> Duration {
-    events.get(id).map_or(Duration::MAX, |event| event.at)
 }
 
 /// Judges whether the coordinator may have this offset for a request that was sent before the event `sent`.
@@ -141,24 +94,20 @@ fn judge_start(
     history: &History,
     commits: &[SentCommit],
     event: &ConsumerEvent,
-    point: Point,
+    offset: i64,
     sent: EventId,
 ) -> (Option<Excuse>, Option<String>) {
     // A commit supersedes those that were complete before it was sent.
     let newest = commits.iter().rfind(|commit| commit.is_accepted_before(sent));
-    let sources = commits.iter().filter(|commit| {
-        commit.point.offset == point.offset
-            && commit.point.may_be_in(point.topic_id)
-            && commit.response != CommitResponse::Refused
-    });
+    let sources =
+        commits.iter().filter(|commit| commit.offset == offset && commit.response != CommitResponse::Refused);
     let is_current = |commit: &SentCommit| newest.is_none_or(|newest| !commit.is_accepted_before(newest.id));
-    if sources.clone().any(is_current) || (point.offset < 0 && newest.is_none()) {
+    if sources.clone().any(is_current) || (offset < 0 && newest.is_none()) {
         return (None, None);
     }
-    // No fault excuses an offset that no member has committed.
-    let excuse = newest.filter(|_| point.offset < 0 || sources.count() > 0).and_then(|newest| {
-        let recreation = history.was_deleted(event.partition.0, event.at).then_some(Excuse::TopicRecreated);
-        history.lost_offset(event.partition, history.consumers.events[newest.id].at, event.at).or(recreation)
+    // After an expiry, the group has no offset. Nothing excuses an older offset, or one that no member has committed.
+    let excuse = newest.filter(|_| offset < 0).and_then(|newest| {
+        history.expired_offset(event.partition, history.consumers.events[newest.id].at, event.at)
     });
     (excuse, Some(format!("wrong start: {event:?}")))
 }
@@ -189,17 +138,11 @@ fn check_callbacks(history: &History, verdict: &mut Verdict) {
         {
             let both = ids.start.max(others.start)..ids.end.min(others.end);
             if !both.is_empty() && is_alive(*first, &both) && is_alive(*second, &both) {
-                let excuse = excuse_two_owners(
-                    history,
-                    events[ids.start.min(others.start)].at,
-                    events[both.end].at,
-                    Some(partition.0),
-                );
                 let violation = format!(
                     "two owners in callbacks: {first:?} and {second:?} from {:?} on",
                     events[both.start]
                 );
-                verdict.judge(Check::Owners, excuse, Some(violation));
+                verdict.judge(Check::Owners, None, Some(violation));
             }
         }
     }

@@ -7,6 +7,7 @@ pub mod consumed;
 #[cfg(test)]
 mod consumer_tests;
 pub mod content;
+pub mod damage;
 pub mod durability;
 mod evidence;
 pub mod exactly_once;
@@ -14,7 +15,7 @@ pub mod failover;
 pub mod failures;
 pub mod group;
 pub mod high_watermark;
-pub mod incarnations;
+
 pub mod leaders;
 pub mod liveness;
 mod markers;
@@ -40,7 +41,10 @@ use crate::history::{Excuse, History};
 /// A checker that counts what it judges and excuses.
 type Checker = fn(&History, &mut Verdict);
 
-const CHECKERS: [Checker; 12] = [
+const CHECKERS: [Checker; 15] = [
+    liveness::check,
+    replicas::check,
+    producers::check,
     durability::check,
     processor::check,
     acknowledged::check,
@@ -55,19 +59,23 @@ const CHECKERS: [Checker; 12] = [
     share_group::check,
 ];
 
-/// Judges a history.
+/// Judges the history of a world that has kept its data.
 #[must_use]
-pub fn check(history: &mut History) -> Verdict {
-    let mut violations = std::mem::take(&mut history.broken);
-    violations.extend(consumed::check(history));
-    violations.extend(high_watermark::check(history));
-    violations.extend(leaders::check(history));
-    violations.extend(incarnations::check(history));
-    violations.extend(replicas::check(history));
-    violations.extend(producers::check(history));
-    let mut verdict = Verdict { violations, ..Verdict::default() };
+pub fn check(history: &History) -> Verdict {
+    let mut verdict = seen_by_programs(history);
+    verdict.violations.extend(consumed::check(history));
+    verdict.violations.extend(high_watermark::check(history));
+    verdict.violations.extend(leaders::check(history));
     CHECKERS.iter().for_each(|check| check(history, &mut verdict));
-    verdict.violations.extend(liveness::check(history));
+    verdict.judge(Check::Runs, None, None);
+    verdict
+}
+
+/// Judges a history in which data was destroyed, by the checks that need no model of the damage.
+#[must_use]
+pub fn check_after_damage(history: &History) -> Verdict {
+    let mut verdict = seen_by_programs(history);
+    damage::check(history, &mut verdict);
     verdict.judge(Check::Runs, None, None);
     verdict
 }
@@ -75,8 +83,14 @@ pub fn check(history: &mut History) -> Verdict {
 /// The verdict on a run that has used up its budget. Its history is incomplete, so only what the programs have seen themselves counts.
 #[must_use]
 pub fn abandon(history: &History) -> Verdict {
-    let violations = [&history.broken[..], &history.consumers.violations].concat();
-    let mut verdict = Verdict { violations, ..Verdict::default() };
+    let mut verdict = seen_by_programs(history);
     verdict.judge(Check::Runs, Some(Excuse::StepBudget), None);
     verdict
+}
+
+/// The violations that need no further evidence, such as a call that has missed its deadline.
+fn seen_by_programs(history: &History) -> Verdict {
+    let mut violations = [&history.broken[..], &history.consumers.violations].concat();
+    violations.extend(producers::find_missed_deadlines(history));
+    Verdict { violations, ..Verdict::default() }
 }

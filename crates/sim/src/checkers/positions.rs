@@ -8,30 +8,25 @@ use std::time::Duration;
 
 use milena::ErrorKind;
 use milena::consumer::StartAt;
-use milena_protocol::{ErrorCode, Uuid};
+use milena_protocol::ErrorCode;
 
 use super::evidence::Evidence;
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, History, NO_PARTITION, OFFSETS_TOPIC,
-    Point, Step, TOPIC,
+    CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, History, NO_PARTITION, OFFSETS_TOPIC, Step,
 };
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut tracks = BTreeMap::new();
-    verdict.violations.extend_from_slice(&history.consumers.violations);
+
     for (id, event) in history.consumers.events.iter().enumerate() {
         let track =
             tracks.entry((event.consumer, event.partition)).or_insert_with(|| Track::new(history, event));
         let violation =
             track.apply(id, event).map(|what| format!("{what}: c{} {event:?}", track.consumer.machine));
         let (check, excuse) = match event.step {
-            Step::Returned(_) | Step::Position(_) => {
-                (Check::Positions, violation.as_ref().and_then(|_| track.needless_reset(event)))
-            }
-            // A position in a new topic does not count as stored, so there may be nothing to commit.
-            Step::Confirmed { .. } if track.consumer.stores_offsets() => (Check::Commits, track.recreation()),
-            Step::Closed { .. } if event.partition != NO_PARTITION => (Check::Commits, track.recreation()),
+            Step::Returned(_) | Step::Position(_) => (Check::Positions, None),
+            Step::Closed { .. } if event.partition != NO_PARTITION => (Check::Commits, None),
             Step::Commit(..) | Step::Confirmed { .. } => (Check::Commits, None),
             Step::Failed(_, code, _) => {
                 (Check::Errors, track.excuse_error(event, code).filter(|_| violation.is_some()))
@@ -53,7 +48,7 @@ enum Cursor {
     Start(StartAt),
     /// A new reader starts at the group's offset, or at the last confirmed commit of the reader before it.
     NewReader,
-    Next(Point),
+    Next(i64),
 }
 
 /// What a consumer has done with a partition since it got it from its group.
@@ -61,11 +56,11 @@ enum Cursor {
 struct Ownership {
     since: EventId,
     /// The offsets after the handled records.
-    handled: BTreeSet<Point>,
+    handled: BTreeSet<i64>,
     /// The offset after the record that was handled last. After a seek back, it is not the highest one.
-    last_handled: Option<Point>,
+    last_handled: Option<i64>,
     /// The accepted commits.
-    accepted: Vec<Point>,
+    accepted: Vec<i64>,
     /// Whether the position may have gone back.
     has_jumped: bool,
 }
@@ -79,10 +74,6 @@ struct Track<'a> {
     /// The responses from this event on can move the cursor.
     cursor_since: EventId,
     is_paused: bool,
-    /// Whether the topic was deleted before the current event.
-    is_recreated: bool,
-    /// The topics whose records were returned, in order.
-    topic_ids: Vec<Uuid>,
     seeks: Vec<StartAt>,
     /// Whether each OffsetFetch shows a new assignment. A seek or a call of the program hides that.
     shows_assignments: bool,
@@ -101,8 +92,7 @@ impl<'a> Track<'a> {
             cursor: Cursor::Unassigned,
             cursor_since: 0,
             is_paused: false,
-            is_recreated: false,
-            topic_ids: Vec::new(),
+
             seeks: Vec::new(),
             shows_assignments: true,
             has_listener: false,
@@ -113,7 +103,7 @@ impl<'a> Track<'a> {
     /// Follows an event. Returns what is wrong with it.
     fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
         self.evidence.add(id, &event.step);
-        self.is_recreated = self.history.was_deleted(event.partition.0, event.at);
+
         match event.step {
             Step::Assigned(start) => {
                 self.has_listener = true;
@@ -132,21 +122,17 @@ impl<'a> Track<'a> {
             }
             Step::AsksForCommitted => (self.shows_assignments, self.ownership.has_jumped) = (false, true),
             Step::Paused(is_paused) => self.is_paused = is_paused,
-            Step::Returned(point) => return self.read(point),
-            Step::Position(offset) => return self.check_final_position(Point::anywhere(offset)),
+            Step::Returned(offset) => return self.read(offset),
+            Step::Position(offset) => return self.check_final_position(offset),
             Step::Handled(returned) if returned >= self.ownership.since => {
-                if let Step::Returned(point) = self.history.consumers.events[returned].step {
-                    self.ownership.handled.insert(point.next());
-                    self.ownership.last_handled = Some(point.next());
+                if let Step::Returned(offset) = self.history.consumers.events[returned].step {
+                    self.ownership.handled.insert(offset + 1);
+                    self.ownership.last_handled = Some(offset + 1);
                 }
             }
             Step::OutOfRange(_) => self.ownership.has_jumped = true,
-            // The consumer may be looking up its start in a new topic.
-            Step::Listed { .. } if self.is_recreated => self.ownership.has_jumped = true,
             Step::EpochEnd(end) => {
-                let (topic, partition) = event.partition;
-                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next.offset <= end)
-                    || self.history.has_lost(topic, Some(partition), Duration::ZERO, event.at);
+                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next <= end);
             }
             // The partition returns records and was not released, so this is a late copy of the request.
             Step::LookedUp(..) if self.has_listener && matches!(self.cursor, Cursor::Next(_)) => {}
@@ -154,7 +140,7 @@ impl<'a> Track<'a> {
             Step::LookedUp(_, sent) if self.shows_assignments && sent >= self.ownership.since => {
                 self.ownership = Ownership { since: id, ..Ownership::default() };
             }
-            Step::Commit(point, response) => return self.commit(point, response),
+            Step::Commit(offset, response) => return self.commit(offset, response),
             Step::Confirmed { called, offset } => return self.check_confirmed(event, called..id, offset),
             Step::Closed { called } => return self.check_closed(event, called..id),
             Step::Failed(kind, code, _) if !self.is_explained(event, kind, code) => {
@@ -171,89 +157,61 @@ impl<'a> Track<'a> {
             .then(|| "assigned twice".to_owned())
     }
 
-    fn recreation(&self) -> Option<Excuse> {
-        self.is_recreated.then_some(Excuse::TopicRecreated)
-    }
-
-    /// The excuse for a jump to the offset of auto.offset.reset, after stale metadata has led the consumer back to a deleted topic.
-    fn needless_reset(&self, event: &ConsumerEvent) -> Option<Excuse> {
-        let misled_at = self.consumer.misled_at.filter(|_| event.partition.0 == TOPIC)?;
-        let point = match event.step {
-            Step::Returned(point) => point,
-            Step::Position(offset) => Point::anywhere(offset),
-            _ => return None,
-        };
-        let is_reset = self.evidence.allows(Vec::new(), point, self.cursor_since, true);
-        (misled_at <= event.at && is_reset).then_some(Excuse::StaleTopicId)
-    }
-
-    fn read(&mut self, point: Point) -> Option<String> {
-        let mut violation = self.check_position(point);
-        if !point.topic_id.is_zero() && self.topic_ids.last() != Some(&point.topic_id) {
-            if self.topic_ids.contains(&point.topic_id) {
-                violation = Some("went back to a deleted topic".to_owned());
-            }
-            self.topic_ids.push(point.topic_id);
-        }
-        self.cursor = Cursor::Next(point.next());
+    fn read(&mut self, offset: i64) -> Option<String> {
+        let violation = self.check_position(offset);
+        self.cursor = Cursor::Next(offset + 1);
         violation.or_else(|| self.is_paused.then(|| "returned while paused".to_owned()))
     }
 
     /// A task that is busy with a record has not seen the end of its reader yet. The position then belongs to the next assignment.
-    fn check_final_position(&self, point: Point) -> Option<String> {
+    fn check_final_position(&self, offset: i64) -> Option<String> {
         let starts = self.evidence.resolve(StartAt::Committed, self.ownership.since);
-        let is_at_start = starts.iter().any(|start| self.evidence.leads_to(*start, point));
-        self.check_position(point).filter(|_| self.has_listener || !is_at_start)
+        let is_at_start = starts.iter().any(|start| self.evidence.leads_to(*start, offset));
+        self.check_position(offset).filter(|_| self.has_listener || !is_at_start)
     }
 
-    fn check_position(&self, point: Point) -> Option<String> {
-        let (from, is_new_topic) = match self.cursor {
+    fn check_position(&self, offset: i64) -> Option<String> {
+        let from = match self.cursor {
             Cursor::Unassigned => return Some("not assigned".to_owned()),
-            Cursor::Next(next) if next == point => return None,
-            Cursor::Next(next) => (vec![next], point.topic_id.is_zero() || next.topic_id != point.topic_id),
-            Cursor::Start(start) => (self.evidence.resolve(start, self.cursor_since), true),
+            Cursor::Next(next) if next == offset => return None,
+            Cursor::Next(next) => vec![next],
+            Cursor::Start(start) => self.evidence.resolve(start, self.cursor_since),
             Cursor::NewReader => {
                 let Ownership { handled, accepted, .. } = &self.ownership;
                 let handled = handled.iter().filter(|_| self.consumer.has_auto_commit());
                 let starts = self.evidence.resolve(StartAt::Committed, self.ownership.since);
-                (handled.chain(accepted).copied().chain(starts).chain(self.seek_targets()).collect(), true)
+                handled.chain(accepted).copied().chain(starts).chain(self.seek_targets()).collect()
             }
         };
-        if self.evidence.allows(from, point, self.cursor_since, is_new_topic && self.is_recreated) {
+        if self.evidence.allows(from, offset, self.cursor_since) {
             return None;
         }
         Some(match self.cursor {
-            Cursor::Next(next) if !next.may_be_in(point.topic_id) => {
-                format!("skipped the start of a new topic, after {next:?}")
-            }
-            Cursor::Next(next) if next.offset > point.offset => {
-                format!("delivered again, {} is next", next.offset)
-            }
-            Cursor::Next(next) => format!("skipped, {} is next", next.offset),
+            Cursor::Next(next) if next > offset => format!("delivered again, {next} is next"),
+            Cursor::Next(next) => format!("skipped, {next} is next"),
             cursor => format!("wrong first record, after {cursor:?}"),
         })
     }
 
-    fn seek_targets(&self) -> impl Iterator<Item = Point> {
+    fn seek_targets(&self) -> impl Iterator<Item = i64> {
         self.seeks.iter().flat_map(|start| self.evidence.resolve(*start, self.ownership.since))
     }
 
-    fn commit(&mut self, point: Point, response: CommitResponse) -> Option<String> {
-        if !self.ownership.handled.contains(&point) && !self.is_handled(point) {
+    fn commit(&mut self, offset: i64, response: CommitResponse) -> Option<String> {
+        if !self.ownership.handled.contains(&offset) && !self.is_handled(offset) {
             return Some("committed before it was handled".to_owned());
         }
         let CommitResponse::Accepted(_) = response else { return None };
         let before = self.ownership.accepted.last().copied().filter(|_| self.is_steady());
-        self.ownership.accepted.push(point);
-        let before = before
-            .filter(|before| before.offset > point.offset && !self.evidence.leads_to(point, *before))?;
-        Some(format!("commit went back from {}", before.offset))
+        self.ownership.accepted.push(offset);
+        let before = before.filter(|before| *before > offset && !self.evidence.leads_to(offset, *before))?;
+        Some(format!("commit went back from {before}"))
     }
 
     /// Whether the program has handled the records before an offset, or has chosen to skip them.
-    fn is_handled(&self, point: Point) -> bool {
+    fn is_handled(&self, offset: i64) -> bool {
         let Ownership { since, handled, last_handled, .. } = &self.ownership;
-        let covers = |known: &Point| known.may_be_in(point.topic_id) && point.offset <= known.offset;
+        let covers = |known: &i64| offset <= *known;
         // A worker may commit its record after another task has sought back. That commit covers all offsets before it.
         if self.consumer.stores_offsets() && last_handled.as_ref().is_some_and(covers) {
             return true;
@@ -264,26 +222,24 @@ impl<'a> Track<'a> {
         if self.cursor == Cursor::Start(StartAt::Committed) {
             from.extend(self.evidence.resolve(StartAt::Committed, self.cursor_since));
         }
-        if self.evidence.allows(from.clone(), point, *since, self.is_recreated) {
+        if self.evidence.allows(from.clone(), offset, *since) {
             return true;
         }
         // A seek stores no offset, but seeking backward lowers the stored one.
         let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
-        let resets = resets.filter(|_| self.evidence.has_lost_position() || self.is_recreated);
+        let resets = resets.filter(|_| self.evidence.has_lost_position());
         let resets: Vec<_> = resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
         // A reset after a seek may move the committed offset backward. That skips nothing.
-        if from.iter().any(covers) && resets.iter().any(|reset| self.evidence.leads_to(*reset, point)) {
+        if from.iter().any(covers) && resets.iter().any(|reset| self.evidence.leads_to(*reset, offset)) {
             return true;
         }
         from.extend(resets);
-        let stored = from.iter().map(|from| from.offset).max().filter(|_| self.consumer.stores_offsets());
-        let is_skipped = |target: &Point| {
+        let stored = from.iter().copied().max().filter(|_| self.consumer.stores_offsets());
+        let is_skipped = |target: &i64| {
             !self.consumer.stores_offsets()
-                || stored.is_some_and(|stored| {
-                    target.offset <= stored || self.evidence.leads_to(Point::anywhere(stored), *target)
-                })
+                || stored.is_some_and(|stored| *target <= stored || self.evidence.leads_to(stored, *target))
         };
-        self.evidence.allows(self.seek_targets().filter(is_skipped).collect(), point, *since, false)
+        self.evidence.allows(self.seek_targets().filter(is_skipped).collect(), offset, *since)
     }
 
     /// Whether the position has only moved forward.
@@ -306,8 +262,8 @@ impl<'a> Track<'a> {
     ) -> Option<String> {
         let returned = call.end;
         let is_covered = self.steps(event, call).any(|step| match step {
-            Step::Commit(point, CommitResponse::Accepted(at)) => {
-                *at <= returned && (point.offset >= offset || !self.is_steady())
+            Step::Commit(committed, CommitResponse::Accepted(at)) => {
+                *at <= returned && (*committed >= offset || !self.is_steady())
             }
             _ => false,
         });
@@ -329,7 +285,7 @@ impl<'a> Track<'a> {
         let is_static = consumer.setting("group.instance.id").is_some();
         let is_expected = match (kind, code) {
             (ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated, _) => {
-                consumer.offset_reset() == "none" && (self.evidence.has_lost_position() || self.is_recreated)
+                consumer.offset_reset() == "none" && self.evidence.has_lost_position()
             }
             (ErrorKind::Unsupported, _) => {
                 matches!(&event.step, Step::Failed(.., text) if history.lacks_version_for(text))

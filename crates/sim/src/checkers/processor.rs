@@ -10,7 +10,7 @@ use milena::record::RecordHeader;
 
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    CallEnd, CommitResponse, ConsumerEvent, DEAD_LETTER_TOPIC, EventId, Excuse, History, Partition, Point,
+    CallEnd, CommitResponse, ConsumerEvent, DEAD_LETTER_TOPIC, EventId, Excuse, History, Partition,
     ProcessorRules, Step, WorkMetrics, WorkStep, record_hash, records_of,
 };
 use crate::sim::client_clock_ms;
@@ -47,8 +47,8 @@ type StoredLetters = BTreeMap<(u64, String), Vec<i64>>;
 
 fn dead_letters(history: &History) -> StoredLetters {
     let mut letters = StoredLetters::new();
-    let batches = |id| history.archive.batches(id, 0).chain(history.archive.lost(id, 0));
-    for record in history.archive.topic_ids(DEAD_LETTER_TOPIC).flat_map(batches).flat_map(records_of) {
+    for record in history.archive.batches(history.archive.topic_id(DEAD_LETTER_TOPIC), 0).flat_map(records_of)
+    {
         let headers: Vec<RecordHeader> = record.headers.iter().collect();
         let (own, added) = headers.split_at(headers.len().saturating_sub(ADDED_HEADERS.len()));
         let names = ADDED_HEADERS.iter().map(|name| format!("__dlq.errors.{name}"));
@@ -81,7 +81,7 @@ enum Progress {
 
 struct Work {
     returned: EventId,
-    point: Point,
+    offset: i64,
     /// None if it waits for no other record.
     lane: Option<u64>,
     bytes: usize,
@@ -187,8 +187,8 @@ impl ReaderSession {
     fn finish(&mut self, index: usize) {
         self.window[index].progress = Progress::Finished;
         while let Some(work) = self.window.pop_front_if(|work| !work.is_unfinished()) {
-            self.finished_until = Some(work.point.offset + 1);
-            self.covered_until = self.covered_until.max(work.point.offset + 1);
+            self.finished_until = Some(work.offset + 1);
+            self.covered_until = self.covered_until.max(work.offset + 1);
         }
     }
 }
@@ -252,16 +252,12 @@ impl<'a> Model<'a> {
                 };
             }
             // The partition was assigned again, and another member may have finished the records.
-            Step::LookedUp(point, _) => {
+            Step::LookedUp(offset, _) => {
                 session.window.iter_mut().for_each(|work| work.is_covered = true);
-                session.covered_until = session.covered_until.max(point.offset);
+                session.covered_until = session.covered_until.max(offset);
             }
             Step::Sought(_) | Step::OutOfRange(_) => session.has_jumped = true,
-            Step::EpochEnd(_) => {
-                session.has_jumped |=
-                    self.history.has_lost(partition.0, Some(partition.1), Duration::ZERO, at);
-            }
-            Step::Commit(point, response) => return self.commit(event, point, response, verdict),
+            Step::Commit(offset, response) => return self.commit(event, offset, response, verdict),
             Step::Released(_) => return self.release(id, event, verdict),
             Step::Work(WorkStep::Measured(metrics)) => return self.check_metrics(metrics, at),
             Step::Work(step) => {
@@ -292,7 +288,9 @@ impl<'a> Model<'a> {
                 );
             }
             WorkStep::Queued { key, bytes } => {
-                let Step::Returned(point) = self.history.consumers.events[id - 1].step else { return Ok(()) };
+                let Step::Returned(offset) = self.history.consumers.events[id - 1].step else {
+                    return Ok(());
+                };
                 let lane = match rules.order {
                     Order::ByKey => key,
                     Order::ByPartition => Some(0),
@@ -300,7 +298,7 @@ impl<'a> Model<'a> {
                 };
                 session.window.push_back(Work {
                     returned: id - 1,
-                    point,
+                    offset,
                     lane,
                     bytes,
                     queued_at: at,
@@ -309,7 +307,7 @@ impl<'a> Model<'a> {
                     outages: 0,
                     own_work_since: at,
                     progress: Progress::Waiting,
-                    is_covered: point.offset < session.covered_until,
+                    is_covered: offset < session.covered_until,
                 });
             }
             WorkStep::Started(returned) => return self.start(event, returned),
@@ -328,11 +326,15 @@ impl<'a> Model<'a> {
             }
             WorkStep::Lost => {
                 session.lost_at = Some(at);
-                // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
-                let may_be_converted = self.history.group.protocols.len() > 1;
-                if rules.is_healthy && !may_be_converted {
-                    ensure(rules.has_short_rebalance_timeout, "lost a partition in a healthy cluster")?;
-                    verdict.judge(Check::Processors, Some(Excuse::ShortRebalanceTimeout), None);
+                if rules.is_healthy {
+                    // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
+                    let excuse = if self.history.group.protocols.len() > 1 {
+                        Excuse::GroupRecreated
+                    } else {
+                        ensure(rules.has_short_rebalance_timeout, "lost a partition in a healthy cluster")?;
+                        Excuse::ShortRebalanceTimeout
+                    };
+                    verdict.judge(Check::Processors, Some(excuse), None);
                 }
             }
             WorkStep::Shutdown | WorkStep::Stopping => {
@@ -377,22 +379,16 @@ impl<'a> Model<'a> {
     fn commit(
         &mut self,
         event: &ConsumerEvent,
-        point: Point,
+        offset: i64,
         response: CommitResponse,
         verdict: &mut Verdict,
     ) -> Judgement {
         let session = self.sessions.entry(event.partition).or_default();
-        // An offset without a topic id may belong to a recreated topic. The `positions` checker handles that case.
-        let is_of_topic = |work: &Work| {
-            !self.history.was_deleted(event.partition.0, event.at)
-                || !point.topic_id.is_zero() && work.point.topic_id == point.topic_id
-        };
-        let passed = |work: &&Work| work.point.offset < point.offset && !work.is_covered;
-        ensure(!session.unfinished().filter(passed).any(is_of_topic), "committed past an unfinished record")?;
-        let excuse = session.unfinished().find(passed).map(|_| Excuse::TopicRecreated);
-        verdict.judge(Check::Processors, excuse, None);
-        session.covered_until = session.covered_until.max(point.offset);
-        session.commits.push((point.offset, response));
+        let is_passed = |work: &Work| work.offset < offset && !work.is_covered;
+        ensure(!session.unfinished().any(is_passed), "committed past an unfinished record")?;
+        verdict.judge(Check::Processors, None, None);
+        session.covered_until = session.covered_until.max(offset);
+        session.commits.push((offset, response));
         Ok(())
     }
 
@@ -502,7 +498,7 @@ impl<'a> Model<'a> {
         if let Progress::Exhausted { is_certain } = work.progress
             && !rules.has_dead_letters
         {
-            let offset = work.point.offset;
+            let offset = work.offset;
             *self.given_up.entry((event.partition, offset)).or_default() |= is_certain;
             self.gave_up_at = Some(at);
         }
@@ -513,8 +509,7 @@ impl<'a> Model<'a> {
     fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Judgement {
         let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
         let (session, index) = self.find(event.partition, returned)?;
-        let Work { point: Point { offset, .. }, calls, outages, queued_at, progress, .. } =
-            session.window[index];
+        let Work { offset, calls, outages, queued_at, progress, .. } = session.window[index];
         let has_no_attempts = matches!(progress, Progress::Exhausted { .. } | Progress::NotWritten);
         ensure(has_no_attempts, "wrote a dead letter for a record with attempts")?;
         let Some(content) = content else {
@@ -579,8 +574,6 @@ impl<'a> Model<'a> {
         let mut injected = history.injected_into(consumer.machine, Duration::ZERO, at);
         let excuse = if cannot_commit {
             Excuse::OldBroker
-        } else if history.was_deleted(event.partition.0, at) {
-            Excuse::TopicRecreated
         } else if injected.any(|error| !error.code.is_retriable() || error.at >= since) {
             Excuse::InjectedError
         } else if complete.any(|(_, response)| *response == CommitResponse::UnknownTopic) {

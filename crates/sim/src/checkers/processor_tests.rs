@@ -9,8 +9,8 @@ use crate::history::WorkStep::{
     Acknowledged, Completed, Ended, GaveUp, Lost, Polled, Revoked, Started, Written,
 };
 use crate::history::{
-    CallEnd, CommitResponse, ConsumerId, ConsumerState, History, Point, ProcessorRules, Release, Step,
-    WorkMetrics, WorkStep,
+    CallEnd, CommitResponse, ConsumerId, ConsumerState, History, ProcessorRules, Release, Step, WorkMetrics,
+    WorkStep,
 };
 
 /// The events of three records. The first two have the same key.
@@ -41,9 +41,7 @@ fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32
     };
     let mut history = History::default();
     history.consumers.consumers.push(ConsumerState { processor: Some(rules), ..ConsumerState::default() });
-    let record = |(offset, key)| {
-        [Step::Returned(Point::anywhere(offset)), Step::Work(WorkStep::Queued { key, bytes: 1 })]
-    };
+    let record = |(offset, key)| [Step::Returned(offset), Step::Work(WorkStep::Queued { key, bytes: 1 })];
     let start = [Step::GotReader]
         .into_iter()
         .chain([(0, Some(1)), (1, Some(1)), (2, None)].into_iter().flat_map(record));
@@ -60,7 +58,7 @@ fn each_broken_promise_is_found() {
     let [first, second, third] = RECORDS;
     let work = |step| (0, Step::Work(step));
     let call = |record, end| vec![work(Started(record)), work(Ended(record, end))];
-    let commit = |offset| vec![(0, Step::Commit(Point::anywhere(offset), CommitResponse::Accepted(0)))];
+    let commit = |offset| vec![(0, Step::Commit(offset, CommitResponse::Accepted(0)))];
     let (done, refused) = (|record| call(record, CallEnd::Succeeded), call(first, CallEnd::Refused));
     let (revoked, released) = (vec![work(Revoked)], |millis| vec![(millis, Step::Released(Release::Lost))]);
     let measured = |metrics| vec![(5, Step::Work(WorkStep::Measured(metrics)))];
@@ -130,11 +128,8 @@ fn unfair_starts_are_found() {
     for (expected, earlier) in
         [("passed over a partition twice", vec![]), ("gave retries more than half of the slots", failures)]
     {
-        let other = [
-            Step::GotReader,
-            Step::Returned(Point::anywhere(0)),
-            Step::Work(WorkStep::Queued { key: None, bytes: 1 }),
-        ];
+        let other =
+            [Step::GotReader, Step::Returned(0), Step::Work(WorkStep::Queued { key: None, bytes: 1 })];
         let mut steps = Vec::from_iter(earlier.into_iter().map(|step| (0, 0, Step::Work(step))));
         steps.extend(other.map(|step| (0, 1, step)));
         steps.push((1_000, 0, Step::Work(Started(first))));

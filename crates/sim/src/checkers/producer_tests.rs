@@ -16,7 +16,7 @@ const TOPIC_ID: Uuid = Uuid([2; 16]);
 
 /// One producer has sent three records, which are acknowledged. `log` has the numbers of the committed ones.
 fn history(log: &[u64]) -> History {
-    let mut history = History { topic_id: TOPIC_ID, healed_at: secs(10), ..History::default() };
+    let mut history = History { healed_at: secs(10), ..History::default() };
     let machine = history.producers.entry(0).or_default();
     (machine.clients, machine.has_recovered, machine.world.has_faults) = (1, true, true);
     let promises = &mut machine.promises;
@@ -92,17 +92,6 @@ fn forget_at_offset(history: &mut History, offset: i64) {
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).forgotten_producers[0].offset = offset;
 }
 
-/// The cluster is replaced, and the last record is written again with this producer id. The first copy has none.
-fn resend_to_new_cluster(history: &mut History, producer_id: i64, skips_cluster_check: bool) {
-    history.cluster.wipes.push(secs(0));
-    machine(history).promises.skips_cluster_check = skips_cluster_check;
-    let mut builder = BatchBuilder::new(Vec::new());
-    builder.append(0, None, Some(RecordId { producer: 0, number: 2 }.to_string().as_bytes()), &[]);
-    let bytes = builder.seal(Seal { producer_id, base_offset: 3, ..Seal::default() });
-    let batch = RecordBatch::parse(&mut Bytes::from(bytes)).unwrap();
-    history.archive.log_mut(TOPIC, TOPIC_ID, 0).push(batch, secs(0));
-}
-
 fn use_acks_1(history: &mut History) {
     let promises = &mut machine(history).promises;
     (promises.acks, promises.is_idempotent) = (1, false);
@@ -157,17 +146,6 @@ fn checkers_of_producers_find_exactly_the_error() {
         (&[0, 1, 2, 2], |history| forget(history, 0, 6), "twice"),
         (&[0, 1, 1, 2], |history| forget(history, 0, 4), "twice"),
         (&[0, 1, 2, 2], |history| forget_at_offset(history, 2), "twice"),
-        (ALL, |history| resend_to_new_cluster(history, 7, true), ""),
-        (ALL, |history| resend_to_new_cluster(history, 7, false), "twice"),
-        (ALL, |history| resend_to_new_cluster(history, -1, true), "twice"),
-        (
-            ALL,
-            |history| {
-                resend_to_new_cluster(history, 7, true);
-                history.cluster.wipes.clear();
-            },
-            "twice",
-        ),
         (&[0, 2, 1], |_| {}, "out of order"),
         (&[0, 2, 1], |history| forget_at_offset(history, 1), ""),
         (&[0, 2, 1], |history| forget_at_offset(history, 0), "out of order"),
@@ -241,9 +219,11 @@ fn checkers_of_producers_find_exactly_the_error() {
     for (index, (log, change, expected)) in cases.iter().enumerate() {
         let mut history = history(log);
         change(&mut history);
-        let mut violations =
-            Verdict::of(&history, &[acknowledged::check, order::check, failures::check, failover::check]);
-        violations.extend(producers::check(&history));
+        let mut violations = Verdict::of(
+            &history,
+            &[acknowledged::check, order::check, failures::check, failover::check, producers::check],
+        );
+        violations.extend(producers::find_missed_deadlines(&history));
         let kinds: Vec<_> = violations.iter().filter_map(|violation| violation.split(':').next()).collect();
         assert_eq!(kinds.concat(), *expected, "case {index}: {violations:?}");
     }

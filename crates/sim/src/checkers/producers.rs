@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use milena_protocol::Uuid;
 
-use crate::history::{History, Overrun, ProducerHistory, RecordId, Sent, records_of};
+use super::verdict::{Check, Verdict};
+use crate::history::{Excuse, History, Overrun, ProducerHistory, RecordId, Sent, records_of};
 use crate::plan::TOPIC;
 
 /// How late a call may end. Timers are rounded up, and a batch cannot fail while it is being compressed.
@@ -30,21 +31,14 @@ pub(crate) struct Place {
     pub(crate) topic_id: Uuid,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
-    /// Whether a fault has destroyed it later.
-    pub(crate) is_lost: bool,
 }
 
-/// All committed records of the topic, including those from before it was recreated. Apart from lost records, they are in offset order
-/// within each partition.
+/// All committed records of the topic. They are in offset order within each partition.
 pub(crate) fn places(history: &History) -> impl Iterator<Item = Place> {
-    let logs = history.archive.logs_of(TOPIC);
-    logs.flat_map(|((topic_id, partition), log)| {
-        let lost = history.archive.lost(topic_id, partition).map(|batch| (batch, true));
-        log.batches.iter().map(|batch| (batch, false)).chain(lost).flat_map(move |(batch, is_lost)| {
-            records_of(batch).filter_map(move |logged| {
-                let record = RecordId::of(logged.key.as_deref(), logged.value.as_deref())?;
-                Some(Place { record, topic_id, partition, offset: logged.offset, is_lost })
-            })
+    history.archive.logs_of(TOPIC).flat_map(|((topic_id, partition), log)| {
+        log.batches.iter().flat_map(records_of).filter_map(move |logged| {
+            let record = RecordId::of(logged.key.as_deref(), logged.value.as_deref())?;
+            Some(Place { record, topic_id, partition, offset: logged.offset })
         })
     })
 }
@@ -136,16 +130,24 @@ impl<'a> Conditions<'a> {
     }
 }
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    let mut violations = Vec::new();
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for (id, sent) in history.sent.iter().filter(|(_, sent)| sent.partitioner_calls > 1) {
-        violations.push(format!("the partitioner is asked again: {id:?}: {sent:?}"));
+        verdict.violations.push(format!("the partitioner is asked again: {id:?}: {sent:?}"));
     }
     for (id, machine) in &history.producers {
-        let found = check_limits(machine).into_iter().chain(check_progress(machine, history));
-        violations.extend(found.map(|(kind, details)| format!("{kind}: producer {id}: {details}")));
+        let exceeded = check_limits(machine).into_iter();
+        verdict
+            .violations
+            .extend(exceeded.map(|(kind, details)| format!("{kind}: producer {id}: {details}")));
+        let promises = &machine.promises;
+        if promises.recovery_time.is_some() && promises.time_to_deliver >= Duration::from_secs(1) {
+            let violation = (!machine.has_recovered).then(|| {
+                format!("silent: producer {id} cannot write to every partition after the faults ended")
+            });
+            let is_blocked = machine.oversized_requests.iter().any(|at| *at >= history.healed_at);
+            verdict.judge(Check::Recovery, is_blocked.then_some(Excuse::RequestTooLarge), violation);
+        }
     }
-    violations
 }
 
 /// Checks the limits for sizes and memory.
@@ -170,26 +172,18 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     exceeded.map(|(kind, bytes, limit)| (kind, format!("{bytes} bytes, at most {limit}"))).collect()
 }
 
-/// Checks that calls end in time, and that the producer works again.
-fn check_progress(machine: &ProducerHistory, history: &History) -> Vec<(&'static str, String)> {
+/// Finds the calls that have ended later than their timeouts and the freezes of their process allow.
+pub(super) fn find_missed_deadlines(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
-    for overrun @ Overrun { deadline, ended_at, .. } in &machine.overruns {
-        let allowed = machine.freezes.iter().fold(*deadline + LATENESS_MAX, |allowed, freeze| {
-            if *freeze.start() <= allowed { allowed.max(*freeze.end() + LATENESS_MAX) } else { allowed }
-        });
-        if *ended_at > allowed {
-            violations.push(("a missed deadline", format!("{overrun:?}")));
+    for (id, machine) in &history.producers {
+        for overrun @ Overrun { deadline, ended_at, .. } in &machine.overruns {
+            let allowed = machine.freezes.iter().fold(*deadline + LATENESS_MAX, |allowed, freeze| {
+                if *freeze.start() <= allowed { allowed.max(*freeze.end() + LATENESS_MAX) } else { allowed }
+            });
+            if *ended_at > allowed {
+                violations.push(format!("a missed deadline: producer {id}: {overrun:?}"));
+            }
         }
-    }
-    let promises = &machine.promises;
-    if promises.recovery_time.is_some()
-        && promises.time_to_deliver >= Duration::from_secs(1)
-        && machine.oversized_requests.iter().all(|at| *at < history.healed_at)
-        // As with Kafka's producer, records for a partition that the new topic lacks hold their memory until they expire.
-        && (history.deleted.is_empty() || promises.time_to_deliver <= Duration::from_secs(120))
-        && !machine.has_recovered
-    {
-        violations.push(("silent", "it cannot write to every partition after the faults ended".to_owned()));
     }
     violations
 }

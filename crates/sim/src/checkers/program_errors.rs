@@ -125,15 +125,7 @@ fn excuse(
         _ if needs_last_epoch && history.has_moved(TRANSACTIONS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }
-        // The record that shows the expiry of the transactional.id, or the timeout of the transaction, may be lost later.
-        (_, code)
-            if code == Some(ErrorCode::INVALID_PRODUCER_ID_MAPPING)
-                || may_have_timed_out(history, own, *at) =>
-        {
-            history.lost_state(TRANSACTIONS_TOPIC, Duration::ZERO, Duration::MAX)
-        }
-        // The coordinator gives out epochs again that the partitions have seen already.
-        _ => history.lost_state(TRANSACTIONS_TOPIC, Duration::ZERO, *at),
+        _ => None,
     }
 }
 
@@ -148,12 +140,6 @@ fn last_sound_at(history: &History, own: &Instance, at: Duration) -> Duration {
             && history.instances[attempt.instance].name == own.name
     });
     committed.map(|attempt| attempt.began_at).max().unwrap_or(own.started_at)
-}
-
-/// Whether a transaction that the program has begun since its last commit may have reached its timeout by `at`.
-fn may_have_timed_out(history: &History, own: &Instance, at: Duration) -> bool {
-    let timeout = own.transaction_timeout.unwrap_or(TRANSACTION_TIMEOUT);
-    last_sound_at(history, own, at) + timeout <= at + history.cluster.clock_skew_max
 }
 
 /// Whether a jump of a clock may let the coordinator abort a transaction before the producer does.

@@ -7,17 +7,22 @@ use std::time::Duration;
 
 use milena_protocol::records::{Record, RecordBatch};
 
-use crate::history::{ArchivedLog, History, StoredLog, batch_at, is_same, records_of};
+use super::verdict::{Check, Verdict};
+use crate::history::{ArchivedLog, Excuse, History, StoredLog, batch_at, is_same, records_of};
 
-pub(super) fn check(history: &History) -> Vec<String> {
-    let check_replica = |stored: &StoredLog| {
-        let StoredLog { broker, view, .. } = stored;
-        let archived = history.archive.logs.get(&(view.topic_id, view.partition))?;
-        let (kind, details) =
-            compare_batches(stored, archived).or_else(|| compare_records(stored, archived))?;
-        Some(format!("{kind}: {}-{} of b{broker} {details}", view.topic, view.partition))
-    };
-    history.cluster.stored.iter().filter_map(check_replica).collect()
+/// The kind of the violation of a replica that has a record, but not the tombstone that has deleted it.
+const REVIVED: &str = "deleted key is back";
+
+pub(super) fn check(history: &History, verdict: &mut Verdict) {
+    for stored @ StoredLog { broker, view, .. } in &history.cluster.stored {
+        let Some(archived) = history.archive.logs.get(&(view.topic_id, view.partition)) else { continue };
+        let difference = compare_batches(stored, archived).or_else(|| compare_records(stored, archived));
+        let is_excused = archived.may_miss_tombstones && matches!(difference, Some((REVIVED, _)));
+        let violation = difference.map(|(kind, details)| {
+            format!("{kind}: {}-{} of b{broker} {details}", view.topic, view.partition)
+        });
+        verdict.judge(Check::Replicas, is_excused.then_some(Excuse::MissedTombstone), violation);
+    }
 }
 
 type Difference = Option<(&'static str, String)>;
@@ -27,11 +32,6 @@ fn compare_batches(StoredLog { view, batches, .. }: &StoredLog, archived: &Archi
     let is_compacted = archived.compactable.is_some();
     for batch in batches.iter().filter(|batch| batch.header().base_offset < end) {
         let committed = archived.batch_at(batch.header().base_offset);
-        // If a damaged leader has a gap in its log, a follower keeps the records that it has in that range.
-        let mut lost = archived.losses.iter().flat_map(|loss| &loss.batches);
-        if committed.is_none() && lost.any(|lost| is_same(lost, batch)) {
-            continue;
-        }
         if !committed.is_some_and(
             |committed| if is_compacted { is_same(committed, batch) } else { committed == batch },
         ) {
@@ -54,6 +54,8 @@ fn compare_records(StoredLog { view, batches, .. }: &StoredLog, archived: &Archi
     let range = view.log_start_offset..view.high_watermark;
     let kept: BTreeMap<i64, Record> =
         batches.iter().flat_map(records_of).map(|one| (one.offset, one)).collect();
+    // A revived key may have an excuse, so it must not hide a later difference.
+    let mut revived = None;
     for record in archived.batches.iter().flat_map(records_of).filter(|record| range.contains(&record.offset))
     {
         let offset = record.offset;
@@ -68,9 +70,9 @@ fn compare_records(StoredLog { view, batches, .. }: &StoredLog, archived: &Archi
         }
         let last = record.key.as_ref().and_then(|key| compactable.last_offsets.get(key));
         let is_revived = |last: &&i64| **last > offset && range.contains(last) && !kept.contains_key(last);
-        if let Some(last) = last.filter(is_revived).filter(|_| archived.promises_tombstones()) {
-            return Some(("deleted key is back", format!("has {record:?} without its tombstone at {last}")));
+        if let Some(last) = last.filter(is_revived) {
+            revived.get_or_insert((REVIVED, format!("has {record:?} without its tombstone at {last}")));
         }
     }
-    None
+    revived
 }

@@ -5,14 +5,11 @@ use std::time::Duration;
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
-use crate::history::{
-    Content, Held, History, Leader, ProduceAttempt, Read, RecordId, Refused, Sent, Watermark, content_hash,
-};
+use crate::history::{Content, History, Leader, Read, RecordId, Refused, Sent, Watermark, content_hash};
 
-/// The topic that exists at the end.
 const TOPIC: Uuid = Uuid([2; 16]);
-/// The deleted topic with the same name.
-const DELETED: Uuid = Uuid([1; 16]);
+
+const OTHER_TOPIC: Uuid = Uuid([1; 16]);
 
 const fn at(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -26,7 +23,7 @@ fn digest(number: u64) -> u64 {
     content_hash(None, Some(record(number).to_string().as_bytes()), [])
 }
 
-fn check(history: &mut History) -> Vec<String> {
+fn check(history: &History) -> Vec<String> {
     super::check(history).violations
 }
 
@@ -46,40 +43,25 @@ fn leader(topic_id: Uuid, broker: i32) -> Leader {
     Leader { at: at(0), topic_id, partition: 0, leader_epoch: 0, broker }
 }
 
-fn held(broker: i32, topic_id: Uuid) -> Held {
-    Held { broker, topic_id: Some(topic_id), partition: 0 }
-}
-
 /// A correct history: three records are committed and read.
 fn fine() -> History {
     let mut history = History {
         prompt_consumers: [1].into(),
         watermarks: vec![watermark(1, 1, 1), watermark(1, 2, 3)],
         consumer_watermarks: [(1, vec![watermark(1, 1, 1), watermark(1, 2, 3)])].into(),
-        leaders: vec![leader(DELETED, 2), leader(TOPIC, 1)],
-        topic_id: TOPIC,
-        held: vec![held(1, TOPIC), held(2, TOPIC)],
-        assignments: [(0, vec![1, 2])].into(),
+        leaders: vec![leader(OTHER_TOPIC, 2), leader(TOPIC, 1)],
         healed_at: at(10),
-        recovered_at: Some(at(30)),
+
         ..History::default()
     };
     let mut builder = BatchBuilder::new(Vec::new());
     for (offset, number) in (0..).zip(0..3) {
         let content = Content { digest: digest(number), ..Content::default() };
-        let attempts = vec![ProduceAttempt { topic_id: TOPIC, ..ProduceAttempt::default() }];
-        history.sent.insert(record(number), Sent { content, attempts, ..Sent::default() });
+
+        history.sent.insert(record(number), Sent { content, ..Sent::default() });
         builder.append(0, None, Some(record(number).to_string().as_bytes()), &[]);
         let content = (0, digest(number));
-        history.read.push(Read {
-            at: at(3),
-            consumer: 1,
-            topic: "orders",
-            topic_id: TOPIC,
-            partition: 0,
-            offset,
-            content,
-        });
+        history.read.push(Read { at: at(3), consumer: 1, topic: "orders", partition: 0, offset, content });
     }
     let batch = RecordBatch::parse(&mut builder.seal(Seal::default()).into()).unwrap();
     history.archive.log_mut("orders", TOPIC, 0).push(batch, at(2));
@@ -90,13 +72,13 @@ fn fine() -> History {
 fn finds(what: &str, spoil: impl FnOnce(&mut History)) {
     let mut history = fine();
     spoil(&mut history);
-    let violations = check(&mut history);
+    let violations = check(&history);
     assert!(violations.iter().any(|violation| violation.contains(what)), "{what} is not in {violations:?}");
 }
 
 #[test]
 fn checker_accepts_a_correct_history() {
-    assert_eq!(check(&mut fine()), Vec::<String>::new());
+    assert_eq!(check(&fine()), Vec::<String>::new());
 }
 
 #[test]
@@ -107,7 +89,7 @@ fn checker_finds_a_refused_offset_that_was_visible() {
     // A follower may not have it.
     let mut history = fine();
     history.refused.push(refused(2));
-    assert_eq!(check(&mut history), Vec::<String>::new());
+    assert_eq!(check(&history), Vec::<String>::new());
 }
 
 #[test]
@@ -119,13 +101,6 @@ fn checker_finds_a_consumer_that_is_slow_after_a_failover() {
 }
 
 #[test]
-fn checker_finds_a_record_of_another_topic() {
-    finds("of another topic", |history| {
-        history.sent.get_mut(&record(1)).unwrap().attempts[0].topic_id = DELETED;
-    });
-}
-
-#[test]
 fn checker_finds_changed_content() {
     finds("changed", |history| history.sent.get_mut(&record(1)).unwrap().content.digest = digest(2));
     finds("changed", |history| history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5));
@@ -133,10 +108,18 @@ fn checker_finds_changed_content() {
 }
 
 #[test]
-fn checker_finds_a_log_on_the_wrong_broker() {
-    finds("a stray", |history| history.held.push(held(3, DELETED)));
-    finds("a stray", |history| history.held.push(held(3, TOPIC)));
-    finds("a stray", |history| history.held.push(Held { topic_id: None, ..held(1, TOPIC) }));
+fn damage_excuses_a_lost_record_but_not_an_altered_one() {
+    let after = |change: fn(&mut History)| {
+        let mut history = fine();
+        change(&mut history);
+        super::check_after_damage(&history).violations.concat()
+    };
+    assert_eq!(after(|history| history.archive.logs.clear()), "");
+    assert!(after(|history| history.read[1].content.1 = 7).starts_with("invented"));
+    assert!(
+        after(|history| history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5))
+            .starts_with("changed")
+    );
 }
 
 #[test]
@@ -148,8 +131,8 @@ fn checker_finds_a_decreased_high_watermark() {
     // Another leader or another topic may have a lower one.
     let mut history = fine();
     history.watermarks.push(watermark(2, 3, 2));
-    history.watermarks.push(Watermark { topic_id: DELETED, ..watermark(1, 3, 2) });
-    assert_eq!(check(&mut history), Vec::<String>::new());
+    history.watermarks.push(Watermark { topic_id: OTHER_TOPIC, ..watermark(1, 3, 2) });
+    assert_eq!(check(&history), Vec::<String>::new());
 }
 
 #[test]
@@ -159,7 +142,7 @@ fn checker_finds_two_leaders_in_one_epoch() {
 
 #[test]
 fn checker_finds_a_cluster_that_does_not_recover() {
-    finds("no calm", |history| history.recovered_at = None);
+    finds("no calm", |history| history.unrecovered = Some("no calm".to_owned()));
 }
 
 #[test]

@@ -37,6 +37,8 @@ pub(crate) enum Check {
     Owners,
     /// A processor commits no unfinished record, and commits the finished ones before it gives up a partition.
     Processors,
+    /// A replica has the committed batches.
+    Replicas,
     /// Retention removes only records that are due.
     Retention,
     /// A record has the result that its transaction's program was told.
@@ -53,6 +55,8 @@ pub(crate) enum Check {
     Errors,
     /// A transaction ends, its writer and its reader go on, and the processors reach each input.
     TransactionsEnd,
+    /// The cluster, the producers and the consumers work again when the faults are healed.
+    Recovery,
     /// A run reaches its end, so that all other checks apply.
     Runs,
 }

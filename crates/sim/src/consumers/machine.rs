@@ -14,7 +14,7 @@ use crate::faults::blocked;
 use crate::history::{EventId, Step};
 use crate::network::MachineId;
 use crate::note;
-use crate::plan::{ConsumerPlan, SIDE_TOPIC, UsagePattern, ms, secs};
+use crate::plan::{ConsumerPlan, UsagePattern, ms, secs};
 use crate::process::Process;
 use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
@@ -34,7 +34,7 @@ const DISTURBANCES: [UsagePattern; 9] = [
 /// How long a consumer with extreme settings runs at most. It may send requests without a pause.
 const EXTREME_LIFETIME: Duration = Duration::from_secs(3);
 
-/// A running program.
+/// A running program. Dropping it is a crash.
 struct Running {
     program: Arc<Program>,
     process: Process,
@@ -43,6 +43,12 @@ struct Running {
     rng: SimRng,
     /// When the faults end, since the start of the run.
     until: Duration,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.process.crash();
+    }
 }
 
 /// Runs one program after the other.
@@ -81,17 +87,9 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
         }
         running.process.ended().await;
         // The end of the program also ends its other tasks, and a close in the background.
-        running.process.crash();
+        drop(running);
         if program.pending_faults.lock().needs_offset_reset {
             plan.settings.set("auto.offset.reset", "earliest");
-        }
-        // With this timeout, a processor ends while one of its topics is missing. The side topic does not return after the faults, so
-        // the program could never run again.
-        let is_side_topic_gone = sim.plan.consumers.side_topic.is_some()
-            && sim.now() >= until
-            && !sim.registry.cluster_state().topics.contains_key(SIDE_TOPIC);
-        if is_side_topic_gone {
-            plan.settings.remove("milena.missing.topic.timeout.ms");
         }
         program.with_state(|state| (state.topics.clear(), state.owned.clear(), state.served.clear()));
     }

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::choices::DrawnSettings;
 use crate::history::{
-    ConsumerId, ConsumerState, EventId, InputId, NO_PARTITION, Owned, Partition, Point, Read, Release, Step,
+    ConsumerId, ConsumerState, EventId, InputId, NO_PARTITION, Owned, Partition, Read, Release, Step,
 };
 use crate::memory::AccountGuard;
 use crate::note;
@@ -139,25 +139,22 @@ impl Program {
         let _uncharged = AccountGuard::to_nobody();
         let (partition, offset) = (partition_of(&record.topic, record.partition), record.offset);
         let (timestamp, digest) = (record.timestamp, InputId::of(&record).digest);
-        let topic_id = self.with_state(|state| {
+        let was_served = self.with_state(|state| {
             state.owned.entry(partition).and_modify(|owned| owned.position = None);
-            state.served.get(&(partition, offset, timestamp, digest)).copied()
+            state.served.contains(&(partition, offset, timestamp, digest))
         });
-        match topic_id {
-            None => self
-                .report(&format!("invented a record that no broker has sent, at {offset} of {partition:?}")),
-            Some(topic_id) => self.sim.history().read.push(Read {
-                at: self.sim.now(),
-                consumer: self.machine,
-                topic: partition.0,
-                topic_id,
-                partition: partition.1,
-                offset,
-                content: (timestamp, digest),
-            }),
+        if !was_served {
+            self.report(&format!("invented a record that no broker has sent, at {offset} of {partition:?}"));
         }
-        let returned =
-            self.record(partition, Step::Returned(Point { topic_id: topic_id.unwrap_or_default(), offset }));
+        self.sim.history().read.push(Read {
+            at: self.sim.now(),
+            consumer: self.machine,
+            topic: partition.0,
+            partition: partition.1,
+            offset,
+            content: (timestamp, digest),
+        });
+        let returned = self.record(partition, Step::Returned(offset));
         (record, returned)
     }
 
@@ -182,10 +179,8 @@ impl Program {
         let history = &mut self.sim.history().consumers;
         let state = &mut history.consumers[self.id.0];
         let is_member = state.is_member();
-        if let Some(owned) = state.owned.get_mut(&partition).filter(|owned| owned.since < *returned)
-            && let Step::Returned(point) = history.events[*returned].step
-        {
-            (owned.handled, owned.is_uncommitted) = (Some(point.next()), is_member);
+        if let Some(owned) = state.owned.get_mut(&partition).filter(|owned| owned.since < *returned) {
+            (owned.handled, owned.is_uncommitted) = (Some(record.offset + 1), is_member);
         }
     }
 

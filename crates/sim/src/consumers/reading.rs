@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::memory;
 use super::operator::Control;
 use super::program::{Polled, Program, error_partition, partition_of};
-use crate::history::{ConsumerEvent, EventId, Partition, Step};
+use crate::history::{EventId, Partition, Release, Step};
 use crate::plan::{CommitStyle, ReadStyle, UsagePattern, ms};
 use crate::sim::Phase;
 use crate::{note, process};
@@ -246,7 +246,7 @@ impl Reading {
         }
     }
 
-    /// Commits or stores a record of an earlier assignment or of a deleted topic. That must have no effect.
+    /// Commits or stores a record of an earlier assignment. That must have no effect.
     async fn use_kept_record(&self, control: &GroupControl, partition: Partition, last: &ConsumerRecord) {
         let program = &self.program;
         if !program.follows(UsagePattern::KeepsRecords, 2) {
@@ -296,18 +296,11 @@ fn is_without_partitions(error: &Error) -> bool {
     error.kind() == ErrorKind::Refused && error.code().is_none() && error.partition().is_none()
 }
 
-/// Whether the partition was revoked or lost since an event, or has returned a record of another topic with its name.
+/// Whether the partition was revoked or lost since an event.
 fn is_outdated(program: &Program, partition: Partition, since: EventId) -> bool {
-    use crate::history::Release::{Lost, Revoked};
-    let history = program.sim.history();
-    let (before, after) = history.consumers.events.split_at(since);
-    let is_own = |event: &&ConsumerEvent| (event.consumer, event.partition) == (program.id, partition);
-    let returned =
-        |event: &ConsumerEvent| if let Step::Returned(point) = event.step { Some(point) } else { None };
-    let kept = before.iter().rev().filter(is_own).find_map(returned);
-    after.iter().filter(is_own).any(|event| {
-        matches!(event.step, Step::Released(Revoked | Lost))
-            || returned(event).zip(kept).is_some_and(|(point, kept)| !point.may_be_in(kept.topic_id))
+    program.sim.history().consumers.events[since..].iter().any(|event| {
+        (event.consumer, event.partition) == (program.id, partition)
+            && matches!(event.step, Step::Released(Release::Revoked | Release::Lost))
     })
 }
 
@@ -320,7 +313,7 @@ pub(super) async fn confirm(
     let called = program.next_event();
     let covered: Vec<_> = program.with_state(|state| {
         let owned = state.owned.iter().filter(|(partition, _)| of.is_none_or(|of| of == **partition));
-        owned.filter_map(|(partition, owned)| Some((*partition, owned.handled?.offset))).collect()
+        owned.filter_map(|(partition, owned)| Some((*partition, owned.handled?))).collect()
     });
     let patience =
         if program.follows(UsagePattern::DropsFutures, 4) { program.up_to(ms(20)) } else { Duration::MAX };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::history::{ConsumerId, ConsumerState, Partition, Point, Step};
+use crate::history::{ConsumerId, ConsumerState, Excuse, Partition, Step};
 use crate::plan::{SIDE_TOPIC, TOPIC};
 use crate::sim::Sim;
 
@@ -31,24 +31,29 @@ pub(crate) fn unsettled(sim: &Sim) -> Option<String> {
 }
 
 pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
+    find_unsettled(sim, &mut Vec::new())
+}
+
+/// Returns why the partitions have not settled, and adds the excuses for what it has let pass.
+fn find_unsettled(sim: &Sim, excuses: &mut Vec<Excuse>) -> Option<String> {
     if sim.plan.consumers.machines.is_empty() {
         return None;
     }
     let ends = ends(sim);
     let history = sim.history();
-    let is_refused = |consumer: &ConsumerState| {
+    let is_refused = |consumer: &&ConsumerState| {
         consumer.owned.is_empty() && consumer.refused_at.is_some_and(|at| at + REFUSAL_INTERVAL > sim.now())
     };
-    let consumers = history.consumers.consumers.iter();
-    let consumers: Vec<_> =
-        consumers.filter(|consumer| !consumer.topics.is_empty() && !is_refused(consumer)).collect();
+    let running = history.consumers.consumers.iter().filter(|consumer| !consumer.topics.is_empty());
+    let (refused, consumers): (Vec<_>, Vec<_>) = running.partition(is_refused);
+    excuses.extend(refused.iter().map(|_| Excuse::RefusedMember));
     if let Some(busy) = consumers.iter().find(|consumer| consumer.unfinished > 0) {
         return Some(format!(
             "never finished: the processor of c{} has {} records",
             busy.machine, busy.unfinished
         ));
     }
-    let has_no_leader = history.may_lack_group_leader();
+
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()
@@ -59,43 +64,41 @@ pub(super) fn unsettled_partitions(sim: &Sim) -> Option<String> {
         let is_extra = partition.0 == SIDE_TOPIC
             && sim.plan.consumers.coordinator.is_none()
             && sim.plan.consumers.side_topic.is_some_and(|topic| partition.1 >= topic.partitions);
-        if owners.is_empty()
-            && (is_extra || (has_no_leader && partition.0 == TOPIC && partition.1 >= sim.plan.partitions))
-        {
+        if owners.is_empty() && is_extra {
+            continue;
+        }
+        let is_added = partition.0 == TOPIC && partition.1 >= sim.plan.partitions;
+        if owners.is_empty() && is_added && history.may_lack_group_leader() {
+            excuses.push(Excuse::ReusedAssignment);
             continue;
         }
         if owners.len() != usize::from(is_wanted) {
             return Some(format!("not balanced: {partition:?} has the owners {owners:?}"));
         }
         let Some((machine, owned)) = owners.first() else { continue };
-        // A damaged disk can lose the last records of a log but keep the empty segment after them. As in Kafka, no fetch then reaches the
-        // high watermark before another record is written.
-        let is_read = |end: &Point| {
-            let log = history.archive.logs.get(&(end.topic_id, partition.1));
-            let last_kept = log.filter(|log| !log.losses.is_empty()).map(|log| log.end_offset);
-            owned.position.is_some_and(|position| position == end.offset || Some(position) == last_kept)
-        };
-        let Some(end) = end.filter(is_read) else {
+        let Some(end) = end.filter(|end| owned.position == Some(*end)) else {
             return Some(format!(
                 "never handled: c{machine} has {owned:?} of {partition:?}, which ends at {end:?}"
             ));
         };
-        let is_in_log = owned
-            .handled
-            .is_some_and(|handled| handled.topic_id == end.topic_id && handled.offset <= end.offset);
-        if owned.is_uncommitted && is_in_log && history.lost_from(end.topic_id, partition.1).is_none() {
+        if owned.is_uncommitted && owned.handled.is_some_and(|handled| handled <= end) {
             return Some(format!("never committed: c{machine} has {owned:?} of {partition:?}"));
         }
     }
+    // With two topics, the members have unequal subscriptions.
     let shares: BTreeSet<usize> = consumers.iter().map(|consumer| consumer.owned.len()).collect();
-    let is_even = history.group.has_reused_assignment()
-        || sim.plan.consumers.side_topic.is_some()
-        || shares.last()? - shares.first()? <= 1;
-    (!is_even).then(|| format!("not balanced: members have {shares:?} partitions"))
+    if sim.plan.consumers.side_topic.is_some() || shares.last()? - shares.first()? <= 1 {
+        return None;
+    }
+    if history.group.has_reused_assignment() {
+        excuses.push(Excuse::ReusedAssignment);
+        return None;
+    }
+    Some(format!("not balanced: members have {shares:?} partitions"))
 }
 
 /// The partitions that exist, with the high watermarks of their leaders.
-fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
+fn ends(sim: &Sim) -> Vec<(Partition, Option<i64>)> {
     let state = sim.registry.cluster_state();
     let replicas: Vec<_> =
         sim.hosts.iter().flat_map(|host| host.replicas().into_iter().map(|view| (host.id, view))).collect();
@@ -107,23 +110,22 @@ fn ends(sim: &Sim) -> Vec<(Partition, Option<Point>)> {
             let leader = replicas.iter().find(|(id, view)| {
                 (*id, view.topic_id, view.partition) == (partition.leader, topic.id, number)
             });
-            ends.push((
-                (name, number),
-                leader.map(|(_, view)| Point { topic_id: topic.id, offset: view.high_watermark }),
-            ));
+            ends.push(((name, number), leader.map(|(_, view)| view.high_watermark)));
         }
     }
     ends
 }
 
-/// Records the final positions, or why the consumers have not settled.
+/// Records the final positions, if the consumers have settled.
 pub(crate) fn collect(sim: &Sim) {
     sim.history().consumers.has_old_commits =
         sim.plan.choices.enabled().contains_key("versions/OffsetCommit");
-    if let Some(reason) = unsettled(sim) {
-        return sim.history().consumers.violations.push(reason);
+    let mut excuses = Vec::new();
+    if find_unsettled(sim, &mut excuses).is_some() {
+        return;
     }
     let history = &mut sim.history().consumers;
+    history.settling_excuses = excuses;
     for index in 0..history.consumers.len() {
         for (partition, owned) in history.consumers[index].owned.clone() {
             if let Some(position) = owned.position {

@@ -6,6 +6,7 @@ use milena::admin::NewTopic;
 use milena::{Admin, ErrorCode, Producer, Record, Result};
 use tokio::time::sleep;
 
+use crate::history::content_hash;
 use crate::note;
 use crate::plan::{SIDE_TOPIC, SideTopic, ms, secs};
 use crate::process::Process;
@@ -67,6 +68,8 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Resul
     let builder = Producer::builder(sim.plan.bootstrap()).set("allow.auto.create.topics", "false");
     let producer = builder.set("delivery.timeout.ms", "4000").set("request.timeout.ms", "3000").build()?;
     let (large, mut large_records) = ("x".repeat(LARGE), if is_busy { LARGE_RECORDS } else { 0 });
+    let digests = ["tiny", &large].map(|value| content_hash(None, Some(value.as_bytes()), []));
+    sim.history().consumers.side_topic_digests.extend(digests);
     while sim.phase() == Phase::Running {
         let partition =
             i32::try_from(rng.range(is_busy.into(), (partitions - 1).unsigned_abs().into())).unwrap_or(0);

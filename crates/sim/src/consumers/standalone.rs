@@ -57,7 +57,7 @@ async fn read(
             LoopEnd::Ordered(Order::Resubscribe) => {
                 assigned = assign(reading, consumer, |position| program.random_start(position));
             }
-            // Each lookup may wait for a deleted partition until its timeout.
+            // Each lookup may wait for a missing partition until its timeout.
             LoopEnd::Ordered(Order::LookUp) if program.sim.phase() != Phase::Running => {}
             LoopEnd::Ordered(Order::LookUp) => {
                 let starts = program

@@ -45,7 +45,7 @@ impl Damage {
         let has_crashed = host.is_running() && how != Stop::Clean;
         stop(sim, host, how).await;
         if self != Self::ChangedByte || has_crashed {
-            sim.note_disk_loss(host.id, !matches!(self, Self::Emptied | Self::LostLog));
+            sim.history().cluster.has_damaged_segments |= !matches!(self, Self::Emptied | Self::LostLog);
             let mut rng = sim.rng("damage", broker).fork();
             // Another fault may make the disk fail.
             let result = self.destroy(host, &mut rng);

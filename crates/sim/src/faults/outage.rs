@@ -46,8 +46,7 @@ pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Dura
 
 fn wipe_disks(sim: &Sim) {
     note!(sim.trace, "the cluster is wiped");
-    sim.note_deleted_topic();
-    sim.history().cluster.wipes.push(sim.now());
+
     for host in &sim.hosts {
         if let Err(error) = host.erase_disk() {
             sim.history().broken.push(format!("the disk of broker {} cannot be erased: {error}", host.id));

@@ -1,6 +1,7 @@
-//! [`Archive`]: all batches that were ever committed, even if retention, compaction, a deletion or a fault has removed them since.
+//! [`Archive`]: all batches that were ever committed, even if retention, compaction or a deletion has removed them since.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,20 +18,14 @@ const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
 pub struct Archive {
     /// By topic id and partition.
     pub logs: BTreeMap<(Uuid, i32), ArchivedLog>,
-    /// The names and ids of all topics, oldest first.
-    pub topics: Vec<(String, Uuid)>,
+    /// The id of each topic, by its name. If a destructive world has recreated a topic, it is that of the first one.
+    pub topic_ids: BTreeMap<String, Uuid>,
 }
 
 impl Archive {
-    /// The committed batches of a partition in order, without those that were lost later.
+    /// The committed batches of a partition in order.
     pub fn batches(&self, topic_id: Uuid, partition: i32) -> impl Iterator<Item = &RecordBatch> {
         self.logs.get(&(topic_id, partition)).into_iter().flat_map(|log| &log.batches)
-    }
-
-    /// The batches that were committed and then lost.
-    pub fn lost(&self, topic_id: Uuid, partition: i32) -> impl Iterator<Item = &RecordBatch> {
-        let losses = self.logs.get(&(topic_id, partition)).into_iter().flat_map(|log| &log.losses);
-        losses.flat_map(|loss| &loss.batches)
     }
 
     /// The offset after the last committed batch.
@@ -39,20 +34,21 @@ impl Archive {
         self.logs.get(&(topic_id, partition)).map_or(0, |log| log.end_offset)
     }
 
-    /// The ids of the topics with this name, oldest first.
-    pub fn topic_ids<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = Uuid> + 'a {
-        self.topics.iter().filter(move |(name, _)| name == topic).map(|(_, id)| *id)
+    /// The id of a topic, or [`Uuid::ZERO`] if no broker has had a log of it.
+    #[must_use]
+    pub fn topic_id(&self, topic: &str) -> Uuid {
+        self.topic_ids.get(topic).copied().unwrap_or_default()
     }
 
-    /// The logs of all topics that have had this name, with their topic ids and partitions.
+    /// The logs of a topic, with their topic ids and partitions.
     pub fn logs_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = ((Uuid, i32), &'a ArchivedLog)> {
         self.logs.iter().filter(move |(_, log)| log.topic == topic).map(|(key, log)| (*key, log))
     }
 
     /// The log of a partition. Creates it if it is new.
     pub fn log_mut(&mut self, topic: &str, topic_id: Uuid, partition: i32) -> &mut ArchivedLog {
-        if self.topics.iter().all(|(_, id)| *id != topic_id) {
-            self.topics.push((topic.to_owned(), topic_id));
+        if !self.topic_ids.contains_key(topic) {
+            self.topic_ids.insert(topic.to_owned(), topic_id);
         }
         let new = || ArchivedLog { topic: topic.to_owned(), ..ArchivedLog::default() };
         self.logs.entry((topic_id, partition)).or_insert_with(new)
@@ -68,8 +64,6 @@ pub struct Loss {
     pub leader: i32,
     /// The batches, in order.
     pub batches: Vec<RecordBatch>,
-    /// The other replicas, each with the offset up to which its disk had all committed records.
-    pub holders: Vec<(i32, i64)>,
 }
 
 /// A leader has received a batch of a producer whose earlier batches it no longer knew.
@@ -96,8 +90,6 @@ pub struct Removal {
     pub start_offset: i64,
     /// The size of the rest of that replica's log.
     pub remaining_bytes: u64,
-    /// Whether the replica has found this start on a damaged disk, instead of deleting segments itself.
-    pub is_damage: bool,
 }
 
 /// A high watermark that moved past records that had too few copies.
@@ -126,7 +118,7 @@ pub struct ArchivedLog {
     pub advances: Vec<(i64, Duration)>,
     /// The newest epoch of a leader.
     pub leader_epoch: i32,
-    /// The losses, oldest first.
+    /// The losses, oldest first. In a world that keeps its data, each one is a violation.
     pub losses: Vec<Loss>,
     /// The producers that leaders have forgotten, oldest first.
     pub forgotten_producers: Vec<ForgottenProducer>,
@@ -140,10 +132,6 @@ pub struct ArchivedLog {
     pub compactable: Option<Compactable>,
     /// Whether a follower may have fetched later than delete.retention.ms. As in Kafka, it may then lack tombstones and markers.
     pub may_miss_tombstones: bool,
-    /// What a leader has committed after the next one had taken over.
-    pub late_commits: Vec<RecordBatch>,
-    /// When it has done that.
-    pub late_commit_times: Vec<Duration>,
 }
 
 impl ArchivedLog {
@@ -172,109 +160,28 @@ impl ArchivedLog {
             .is_some_and(|since| *since <= at)
     }
 
-    /// Whether a replica that has a deleted record must also have its tombstone.
-    #[must_use]
-    pub fn promises_tombstones(&self) -> bool {
-        self.losses.is_empty() && !self.may_miss_tombstones
+    /// The committed batches, followed by the lost ones.
+    pub fn ever_committed(&self) -> impl Iterator<Item = &RecordBatch> {
+        self.batches.iter().chain(self.losses.iter().flat_map(|loss| &loss.batches))
     }
 
-    /// Whether this is the last record of a key whose older records are still in `stored`. Compaction removes those first, so if such a
-    /// tombstone is missing, it was lost, for example with the end of a damaged segment.
-    fn is_needed_by(&self, record: &Record, stored: &[RecordBatch]) -> bool {
-        let (Some(compactable), Some(key)) = (&self.compactable, &record.key) else { return false };
-        let is_older = |other: Record| other.offset < record.offset && other.key == record.key;
-        self.promises_tombstones()
-            && compactable.last_offsets.get(key) == Some(&record.offset)
-            && stored.iter().flat_map(records_of).any(is_older)
-    }
-
-    /// Removes and returns the batches that a new leader lacks. `stored` is its log from `start_offset` to `end_offset`.
-    pub fn take_missing(
-        &mut self,
-        stored: &[RecordBatch],
-        start_offset: i64,
-        end_offset: i64,
-    ) -> Vec<RecordBatch> {
-        let (mut missing, mut has_diverged) = (Vec::new(), false);
-        for batch in std::mem::take(&mut self.batches) {
-            let header = *batch.header();
-            let found = batch_at(stored, header.base_offset);
-            let is_replaced =
-                header.next_offset() > end_offset || found.is_some_and(|found| !is_same(found, &batch));
-            // The new leader may have deleted these offsets. Leader epochs never decrease within a log, so if its first batch is from an
-            // older epoch, its log has never had this one.
-            let is_from_other_log = header.next_offset() <= start_offset
-                && stored.first().is_some_and(|first| {
-                    first.header().partition_leader_epoch < header.partition_leader_epoch
-                });
-            has_diverged |= is_replaced || is_from_other_log;
-            let is_removed = || {
-                // A former leader may have compacted with records that the archive does not have yet.
-                let is_replaced = |record: &Record| {
-                    let unknown = stored.iter().filter(|batch| batch.header().base_offset >= self.end_offset);
-                    let mut later = unknown.flat_map(records_of);
-                    self.compactable.is_some()
-                        && record.key.is_some()
-                        && later.any(|later| later.offset > record.offset && later.key == record.key)
-                };
-                records_of(&batch).all(|record| {
-                    record.offset < start_offset
-                        || self.may_be_compacted(record.offset, Duration::MAX)
-                            && !self.is_needed_by(&record, stored)
-                        || is_replaced(&record)
-                })
-            };
-            if !has_diverged && (found.is_some() || header.next_offset() <= start_offset || is_removed()) {
-                self.batches.push(batch);
-            } else {
-                missing.push(batch);
-            }
-        }
-        if !missing.is_empty() || !self.losses.is_empty() {
-            self.end_offset = self.batches.last().map_or(0, |batch| batch.header().next_offset());
-            self.advances.retain(|(end, _)| *end <= self.end_offset);
-        }
-        if let Some(compactable) = self.compactable.as_mut().filter(|_| !missing.is_empty()) {
-            // A transaction whose marker is lost may still be aborted.
-            (compactable.last_offsets, compactable.open) = Default::default();
-            self.batches.iter().for_each(|batch| compactable.add(batch, Duration::ZERO));
-        }
-        missing
-    }
-
-    /// Whether a late commit can be the next batch of this log.
+    /// Removes and returns the batches from the first one that a new leader lacks. `stored` is its log at these `offsets`.
     ///
-    /// The offset alone does not prove that. After a loss, the new leader's log can grow to exactly the offset at which the former leader
-    /// has committed. But the leader epochs within a log never decrease.
-    fn is_continued_by(&self, late: &RecordBatch) -> bool {
-        let epoch = |batch: &RecordBatch| batch.header().partition_leader_epoch;
-        late.header().base_offset == self.end_offset
-            && self.batches.last().is_none_or(|last| epoch(last) <= epoch(late))
-    }
-
-    /// Adds the late commits below the start of the present leader's log. That leader can no longer confirm them.
-    pub fn adopt_late_commits(&mut self, start_offset: i64, at: Duration) {
-        while self.end_offset < start_offset
-            && let Some(index) = self.late_commits.iter().position(|batch| self.is_continued_by(batch))
-        {
-            let batch = self.late_commits.remove(index);
-            self.push(batch, at);
-        }
-    }
-
-    /// At the end of the run: adds the late commits that the next leader has not confirmed. They are lost if it has other batches.
-    pub fn resolve_late_commits(&mut self, at: Duration) {
-        let mut lost = Vec::new();
-        for batch in std::mem::take(&mut self.late_commits) {
-            match self.batch_at(batch.header().base_offset) {
-                Some(archived) if is_same(archived, &batch) => {}
-                None if self.is_continued_by(&batch) => self.push(batch, at),
-                _ => lost.push(batch),
+    /// A gap in a compacted log does not count here. `checkers::replicas` decides whether compaction was allowed to leave it.
+    pub fn take_missing(&mut self, stored: &[RecordBatch], offsets: Range<i64>) -> Vec<RecordBatch> {
+        let is_missing = |batch: &RecordBatch| {
+            let last_offset = batch.header().last_offset();
+            match batch_at(stored, last_offset) {
+                Some(found) => !is_same(found, batch),
+                None => {
+                    last_offset >= offsets.end || (last_offset >= offsets.start && self.compactable.is_none())
+                }
             }
-        }
-        if !lost.is_empty() {
-            self.losses.push(Loss { at, leader: -1, batches: lost, holders: Vec::new() });
-        }
+        };
+        let Some(first) = self.batches.iter().position(is_missing) else { return Vec::new() };
+        self.end_offset = self.batches[first].header().base_offset;
+        self.advances.truncate(first);
+        self.batches.split_off(first)
     }
 }
 

@@ -8,6 +8,7 @@ use milena::ErrorKind;
 use milena::consumer::StartAt;
 use milena_protocol::{ErrorCode, Uuid};
 
+use super::excuse::Excuse;
 use super::processors::{ProcessorRules, WorkStep};
 
 /// A topic's name and a partition's number.
@@ -35,35 +36,6 @@ impl ConsumerId {
 
 /// The index of an event in [`ConsumerHistory::events`]. It orders events that have the same time.
 pub type EventId = usize;
-
-/// An offset with the id of its topic, which distinguishes a deleted topic from its replacement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Point {
-    /// [`Uuid::ZERO`] if the offset can be of any topic with the name.
-    pub topic_id: Uuid,
-    /// The offset.
-    pub offset: i64,
-}
-
-impl Point {
-    /// An offset without a topic id.
-    #[must_use]
-    pub fn anywhere(offset: i64) -> Self {
-        Self { topic_id: Uuid::ZERO, offset }
-    }
-
-    /// The offset after this one.
-    #[must_use]
-    pub fn next(self) -> Self {
-        Self { offset: self.offset + 1, ..self }
-    }
-
-    /// Whether the offset can belong to this topic.
-    #[must_use]
-    pub fn may_be_in(self, topic_id: Uuid) -> bool {
-        self.topic_id.is_zero() || topic_id.is_zero() || self.topic_id == topic_id
-    }
-}
 
 /// How a program has given up a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,8 +74,8 @@ pub enum Step {
     Sought(StartAt),
     /// The program has paused or resumed the partition.
     Paused(bool),
-    /// A poll has returned this record.
-    Returned(Point),
+    /// A poll has returned the record at this offset.
+    Returned(i64),
     /// The work on the record of this [`Returned`](Self::Returned) event has succeeded.
     Handled(EventId),
     /// The position at the end of the run.
@@ -126,8 +98,6 @@ pub enum Step {
     },
     /// A fetch response has no records for the consumer at these offsets.
     Passed {
-        /// The topic.
-        topic_id: Uuid,
         /// The offsets.
         offsets: Range<i64>,
         /// Whether the log has nothing there, not even a marker or an aborted record.
@@ -145,9 +115,9 @@ pub enum Step {
     /// OffsetForLeaderEpoch has returned this end, or -1.
     EpochEnd(i64),
     /// OffsetFetch has returned this offset, or -1. The request was sent before the event.
-    LookedUp(Point, EventId),
+    LookedUp(i64, EventId),
     /// An OffsetCommit request has this offset.
-    Commit(Point, CommitResponse),
+    Commit(i64, CommitResponse),
     /// The coordinator has accepted a heartbeat that was sent before this event.
     Alive(EventId),
     /// A request leaves the group.
@@ -175,7 +145,7 @@ pub struct Owned {
     /// The event of the assignment or of the last seek.
     pub since: EventId,
     /// The offset after the last handled record since then.
-    pub handled: Option<Point>,
+    pub handled: Option<i64>,
     /// Whether the coordinator has accepted no commit of `handled` yet.
     pub is_uncommitted: bool,
     /// The consumer's position. It is only known at the end of a run.
@@ -203,13 +173,10 @@ pub struct ConsumerState {
     pub owned: BTreeMap<Partition, Owned>,
     /// When its group has last refused it with an error.
     pub refused_at: Option<Duration>,
-    /// When stale metadata has first led it back to a deleted topic.
-    pub misled_at: Option<Duration>,
     /// The size of the largest batch that it has got, after decompression.
     pub largest_batch: usize,
-    /// The topic ids of the records that brokers have sent to it, by partition, offset, timestamp and content hash. [`Uuid::ZERO`] for a
-    /// record that it has ever fetched by the name of its topic.
-    pub served: BTreeMap<(Partition, i64, i64, u64), Uuid>,
+    /// The records that brokers have sent to it: partition, offset, timestamp and content hash.
+    pub served: BTreeSet<(Partition, i64, i64, u64)>,
 }
 
 impl ConsumerState {
@@ -253,6 +220,10 @@ pub struct ConsumerHistory {
     pub events: Vec<ConsumerEvent>,
     /// The ids that the side topic has had.
     pub side_topic_ids: BTreeSet<Uuid>,
+    /// The content hashes of the records that were sent to the side topic.
+    pub side_topic_digests: BTreeSet<u64>,
+    /// The excuses that the consumers have needed to count as settled at the end.
+    pub settling_excuses: Vec<Excuse>,
     /// The errors that the brokers' settings explain.
     pub expected_errors: Vec<ErrorCode>,
     /// Whether brokers may lack a version of OffsetCommit that a consumer needs.

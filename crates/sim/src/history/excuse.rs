@@ -8,18 +8,6 @@ pub enum Excuse {
     ProducerExpired,
     /// A leader has forgotten the producer, because retention, compaction or DeleteRecords had removed its batches.
     ProducerBatchesRemoved,
-    /// The partition has lost committed records, with a disk or in an unclean election.
-    LostRecords,
-    /// Disk damage has changed the base offset of a batch, which no checksum covers, so its records have appeared at other offsets.
-    BatchMoved,
-    /// A producer that does not check the cluster id has sent a batch with the id from a former cluster, and again with a new id.
-    UncheckedCluster,
-    /// A coordinator's log has lost committed records, or the whole cluster was wiped.
-    LostCoordinatorState,
-    /// The topic was deleted and recreated.
-    TopicRecreated,
-    /// So many Metadata responses in a row have named a deleted topic that a consumer took it for a new one, and reset its positions.
-    StaleTopicId,
     /// A coordinator without current metadata has refused a commit as if its topic had been deleted.
     TopicUnknownToCoordinator,
     /// The coordinator has deleted the offset after offsets.retention.minutes.
@@ -30,6 +18,19 @@ pub enum Excuse {
     CoordinatorMoved,
     /// A coordinator that did not know of its successor has refused the producer, and a lookup has named that broker.
     FormerCoordinator,
+    /// A static member has started again without a rebalance. As in Kafka, it gets its old assignment, even if that is not balanced. Before
+    /// JoinGroup 9, its group then has no leader that would notice a new partition (KAFKA-13435).
+    ReusedAssignment,
+    /// The member has no partitions, because its group keeps refusing it with an error. The check of errors judges that error.
+    RefusedMember,
+    /// A follower has fetched later than delete.retention.ms, so it has kept a record whose tombstone it has never seen.
+    MissedTombstone,
+    /// A damaged disk has left a gap in the leader's log. A follower keeps the records that it already has in that range.
+    GapInLeader,
+    /// Retention has passed a consumer's position, and its reset has reached a new leader that still had older segments.
+    PositionRemoved,
+    /// Responses that no client has received may have used up the deliveries of a share group's record.
+    UnseenDeliveries,
     /// A batch has arrived after the abort of its transaction, at a leader that does not verify batches with the coordinator.
     UnverifiedLateBatch,
     /// A proxy or a broker has closed the connection because of the size of a request.

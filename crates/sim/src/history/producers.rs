@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use milena::{Error, ErrorCode, ErrorKind};
-use milena_protocol::Uuid;
 
 /// A record that a program has passed to a producer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -52,8 +51,7 @@ pub struct Content {
 pub struct ProduceAttempt {
     /// When the client wrote it, since the start of the run.
     pub at: Duration,
-    /// The topic id. It is zero before version 13.
-    pub topic_id: Uuid,
+
     /// The partition.
     pub partition: i32,
     /// The producer id of the batch.
@@ -129,8 +127,6 @@ pub struct ProducerPromises {
     pub acks: i16,
     /// `enable.idempotence`.
     pub is_idempotent: bool,
-    /// Whether it can send a batch to a new cluster before it knows of the change, because it does not check its connections (KIP-1242).
-    pub skips_cluster_check: bool,
     /// `retries`.
     pub retries: u32,
     /// `max.in.flight.requests.per.connection`.

@@ -54,7 +54,7 @@ pub struct Instance {
     pub errors: Vec<ProgramError>,
 }
 
-/// Identifies a record in a log. A topic that is recreated uses its offsets again, so the content is a part of it.
+/// Identifies a record in a log. The content is a part of it, so that an altered record or one of another topic does not match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InputId {
     /// The partition.

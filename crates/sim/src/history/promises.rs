@@ -1,7 +1,7 @@
 //! Determines which guarantees hold in a run, given its settings and faults. A checker asks here before it reports that something is
 //! missing.
 //!
-//! The methods for losses and removals report what has really happened. `checkers::durability` decides whether the settings and faults
+//! The methods for removals report what has really happened. `checkers::durability` decides whether the settings and faults
 //! allowed it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,12 +34,8 @@ pub struct ClusterHistory {
     pub log_configs: BTreeMap<String, Vec<LogConfig>>,
     /// The partitions that were added to the main topic after its creation.
     pub added_partitions: BTreeSet<i32>,
-    /// When a broker's disk may have lost records.
-    pub disk_losses: Vec<(Duration, i32)>,
-    /// The brokers on which a part of a log was destroyed.
-    pub damaged_brokers: BTreeSet<i32>,
-    /// When a new cluster has replaced the old one. All topics, offsets and producer ids were gone then.
-    pub wipes: Vec<Duration>,
+    /// Whether a part of a log was destroyed on a disk.
+    pub has_damaged_segments: bool,
     /// The largest error of a broker's clock.
     pub clock_skew_max: Duration,
     /// offsets.retention.minutes. `None` if no offset expires.
@@ -65,57 +61,6 @@ impl ClusterHistory {
 }
 
 impl History {
-    /// The first offset of a committed record that the partition has lost. Offsets from there on may have been used twice.
-    #[must_use]
-    pub fn lost_from(&self, topic_id: Uuid, partition: i32) -> Option<i64> {
-        self.archive.lost(topic_id, partition).map(|batch| batch.header().base_offset).min()
-    }
-
-    /// When a leader of a topic with this name began to work without records that were committed. `None` stands for all partitions.
-    #[must_use]
-    pub fn loss_times(&self, topic: &str, partition: Option<i32>) -> Vec<Duration> {
-        let (mut times, damaged) = (self.cluster.wipes.clone(), &self.cluster.damaged_brokers);
-        for ((topic_id, number), log) in self.archive.logs_of(topic) {
-            if partition.is_some_and(|partition| partition != number) {
-                continue;
-            }
-            times.extend(log.losses.iter().map(|loss| loss.at));
-            times.extend(log.late_commit_times.iter().filter(|_| !log.losses.is_empty()));
-            // A gap between two batches means that the disk has corrupted a base offset.
-            for pair in log.batches.windows(2).filter(|_| !damaged.is_empty()) {
-                let (end, start) = (pair[0].header().next_offset(), pair[1].header().base_offset);
-                times.extend(self.committed_at(topic_id, number, start).filter(|_| end < start));
-            }
-            // A coordinator's log has no retention, so a later start shows that its first segment is lost. Each later leader loads that log.
-            let mut removals = log.removals.iter().filter(|_| topic.starts_with("__"));
-            if let Some(removal) = removals.find(|removal| damaged.contains(&removal.broker)) {
-                let leaders =
-                    self.leaders.iter().filter(|of| (of.topic_id, of.partition) == (topic_id, number));
-                times.extend(leaders.map(|leader| leader.at).filter(|at| *at >= removal.at));
-            }
-        }
-        times
-    }
-
-    /// Whether one of the [`loss_times`](Self::loss_times) lies in this period.
-    #[must_use]
-    pub fn has_lost(&self, topic: &str, partition: Option<i32>, from: Duration, until: Duration) -> bool {
-        self.loss_times(topic, partition).iter().any(|at| (from..=until).contains(at))
-    }
-
-    /// The excuse for what a coordinator does at `until`, if it has lost its log since `from`.
-    #[must_use]
-    pub fn lost_state(&self, topic: &str, from: Duration, until: Duration) -> Option<Excuse> {
-        self.has_lost(topic, None, from, until).then_some(Excuse::LostCoordinatorState)
-    }
-
-    /// Whether a topic with this name was deleted by this time. The operator deletes only the main topic, and a wipe deletes all.
-    #[must_use]
-    pub fn was_deleted(&self, topic: &str, at: Duration) -> bool {
-        let deletions = self.deleted.values().filter(|_| topic == TOPIC);
-        deletions.chain(&self.cluster.wipes).any(|deleted_at| *deleted_at <= at)
-    }
-
     /// Whether a partition of a topic has changed its leader or its epoch in this time.
     #[must_use]
     pub fn has_moved(&self, topic: &str, from: Duration, until: Duration) -> bool {
@@ -123,7 +68,7 @@ impl History {
             .leaders
             .iter()
             .filter(|leader| leader.leader_epoch > 0 && (from..=until).contains(&leader.at));
-        later.any(|leader| self.archive.topic_ids(topic).any(|id| id == leader.topic_id))
+        later.any(|leader| leader.topic_id == self.archive.topic_id(topic))
     }
 
     /// Whether the broker has led a partition of the topic, and another broker has led it in a later epoch.
@@ -172,9 +117,9 @@ impl History {
         })
     }
 
-    /// The excuse for a committed offset that the coordinator has lost, or deleted because of its age, in this period.
+    /// The excuse for a committed offset that the coordinator has deleted because of its age, in this period.
     #[must_use]
-    pub fn lost_offset(
+    pub fn expired_offset(
         &self,
         (topic, partition): (&str, i32),
         from: Duration,
@@ -184,7 +129,7 @@ impl History {
         let has_expired = self.cluster.may_pass(self.cluster.offsets_retention)
             && records
                 .any(|(key, value)| value.is_none() && (&*key.topic, key.partition) == (topic, partition));
-        has_expired.then_some(Excuse::OffsetExpired).or_else(|| self.lost_state(OFFSETS_TOPIC, from, until))
+        has_expired.then_some(Excuse::OffsetExpired)
     }
 
     /// Whether the coordinator has deleted a group in this period. It also does that to convert the group to the other protocol.
@@ -195,12 +140,12 @@ impl History {
         classic.map(|(_, value)| value).chain(modern.map(|(_, value)| value)).any(|value| value.is_none())
     }
 
-    /// When leaders have forgotten the record's producer while the record was on its way, each with the id of the topic.
+    /// When leaders have forgotten the record's producer while the record was on its way.
     ///
     /// Such a leader accepts any sequence number. It writes a retry a second time, or a later batch before the retry of an earlier one. A
     /// record that was sent once and got its response can suffer neither.
     #[must_use]
-    pub fn forgotten_during(&self, sent: &Sent) -> Vec<(Uuid, ForgottenProducer)> {
+    pub fn forgotten_during(&self, sent: &Sent) -> Vec<ForgottenProducer> {
         let (first, last_response) = match sent.attempts.as_slice() {
             [] | [ProduceAttempt { response: Some(_), .. }] => return Vec::new(),
             all @ [first, ..] => {
@@ -208,11 +153,11 @@ impl History {
             }
         };
         let mut found = Vec::new();
-        for (&(topic_id, partition), log) in &self.archive.logs {
+        for ((_, partition), log) in self.archive.logs_of(TOPIC) {
             for forgotten in log.forgotten_producers.iter().filter(|_| partition == first.partition) {
                 let is_own = sent.attempts.iter().any(|attempt| attempt.producer_id == forgotten.producer_id);
                 if is_own && first.at <= forgotten.at && Some(forgotten.at) <= last_response {
-                    found.push((topic_id, *forgotten));
+                    found.push(*forgotten);
                 }
             }
         }

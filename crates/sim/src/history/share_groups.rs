@@ -43,8 +43,6 @@ pub struct SentShareFetch {
 pub struct ShareRules {
     /// share.delivery.count.limit.
     pub delivery_limit: i16,
-    /// The brokers' default for it, which applies after the cluster was wiped.
-    pub default_delivery_limit: i16,
     /// share.record.lock.duration.ms.
     pub lock_timeout: Duration,
     /// Whether the group starts at the first record of a partition.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::RecordId;
 use super::programs::InputId;
-use super::{Partition, RecordId};
 
 /// A transaction.
 #[derive(Debug, Clone, Default)]
@@ -105,9 +105,6 @@ pub struct TransactionRules {
 pub struct TransactionHistory {
     /// The errors with which a coordinator has answered after it had lost its role, each with the client's machine and the time.
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
-    /// The fetches without a leader epoch to which a former leader has answered OFFSET_OUT_OF_RANGE, each with the client's machine, the
-    /// partition and the time.
-    pub refusals_without_epoch: Vec<(u32, Partition, Duration)>,
     /// The EndTxn requests that commit, each with the client's machine and the time.
     pub commit_requests: Vec<(u32, Duration)>,
     /// The requests above socket.request.max.bytes that had only one batch of at most the default batch.size, each with the client's machine

@@ -48,21 +48,25 @@ pub(crate) async fn create(
     exists()
 }
 
+/// Deletes a topic, if it exists. Gives up at `until`. Returns whether it is gone.
+pub(crate) async fn delete(sim: &Sim, name: &str, until: Instant) -> bool {
+    let current = || sim.registry.cluster_state().topics.get(name).map(|topic| topic.id);
+    let Some(id) = current() else { return true };
+    while current() == Some(id) {
+        if Instant::now() >= until {
+            return false;
+        }
+        ask(sim, controller(sim), |broker| broker.delete_topic(id, CALL_TIMEOUT)).await;
+    }
+    note!(sim.trace, "the topic {id} is deleted");
+    sim.visit("cluster: the topic was deleted");
+    true
+}
+
 /// Deletes the topic and creates it again. Gives up at `until`.
 pub(crate) async fn recreate(sim: &Sim, rng: &mut SimRng, until: Instant) {
-    let current = || sim.registry.cluster_state().topics.get(TOPIC).map(|topic| topic.id);
-    if let Some(id) = current() {
-        while current() == Some(id) && Instant::now() < until {
-            // Record the deletion before the call, because clients may notice the deletion before it returns.
-            sim.note_deleted_topic();
-            ask(sim, controller(sim), |broker| broker.delete_topic(id, CALL_TIMEOUT)).await;
-        }
-        if current() == Some(id) {
-            sim.history().deleted.remove(&id);
-            return;
-        }
-        note!(sim.trace, "the topic {id} is deleted");
-        sim.visit("cluster: the topic was deleted");
+    if !delete(sim, TOPIC, until).await {
+        return;
     }
     // With a long pause clients notice that the topic is missing, with a short one they hardly can.
     let longest = rng.pick(&[0, 50, 2_000]);
@@ -105,10 +109,7 @@ pub(crate) async fn delete_records(sim: &Sim, rng: &mut SimRng) {
     let request = DeleteRecordsRequest { topics, timeout_ms: 1_000 };
     let response = send(sim, topic.partitions[index].leader, 2, &request).await;
     note!(sim.trace, "the records of {partition_index} below {offset} are deleted: {response:?}");
-    // The request has only the name, so it may have hit another topic with this name.
-    for ((_, partition), log) in &mut sim.history().archive.logs {
-        if log.topic == TOPIC && *partition == partition_index {
-            log.deletable_below = log.deletable_below.max(offset);
-        }
+    if let Some(log) = sim.history().archive.logs.get_mut(&(topic.id, partition_index)) {
+        log.deletable_below = log.deletable_below.max(offset);
     }
 }

@@ -163,7 +163,7 @@ const FEATURES: [Feature; 7] = [
     },
     Feature {
         name: "unclean-election",
-        percent: 6,
+        percent: 10,
         of_brokers: &[],
         of_logs: &[Setting::one_of("unclean.leader.election.enable", &["true"]).percent(100)],
     },
@@ -224,6 +224,19 @@ impl ClusterPlan {
     #[must_use]
     pub fn needs_keys(&self) -> bool {
         self.features.contains(&COMPACTION)
+    }
+
+    /// The settings of a topic that accepts and keeps all small records, whatever the brokers' defaults are.
+    pub(crate) fn plain_topic_settings() -> DrawnSettings {
+        let mut settings = DrawnSettings::default();
+        settings.set("cleanup.policy", "delete");
+        for name in ["retention.ms", "retention.bytes"] {
+            settings.set(name, -1);
+        }
+        for name in ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"] {
+            settings.set(name, i64::MAX);
+        }
+        settings
     }
 
     /// Draws settings of a topic, within the features of this run.

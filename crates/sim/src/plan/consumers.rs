@@ -223,7 +223,7 @@ impl ConsumersPlan {
                 );
             }
             if !is_group && plan.usage.contains(&UsagePattern::LooksUp) {
-                // A lookup of a deleted partition keeps the program from polling until it times out.
+                // A lookup of a missing partition keeps the program from polling until it times out.
                 recovery_time += Duration::from_millis(
                     settings
                         .number("default.api.timeout.ms")

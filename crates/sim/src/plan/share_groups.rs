@@ -142,9 +142,7 @@ impl SharePlan {
     }
 
     pub(crate) fn rules(&self) -> ShareRules {
-        let default_limit = self.broker.number("group.share.delivery.count.limit").unwrap_or(5);
         ShareRules {
-            default_delivery_limit: i16::try_from(default_limit).unwrap_or(i16::MAX),
             delivery_limit: i16::try_from(self.number("share.delivery.count.limit")).unwrap_or(i16::MAX),
             lock_timeout: self.time("share.record.lock.duration.ms"),
             starts_at_beginning: self.group.get("share.auto.offset.reset") == Some("earliest"),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use milena_broker::BrokerConfig;
 
 use super::clients;
+use super::cluster::ClusterPlan;
 use super::consumer_settings::{CONSUMER, limit_fetch_wait};
 use super::coordinator::CoordinatorPlan;
 use super::producers::{self, PRODUCER};
@@ -125,7 +126,7 @@ impl TransactionPlan {
     /// Draws only writers.
     pub(crate) fn draw_writers(choices: &SeedChoices, count: usize) -> Self {
         let mut broker = DrawnSettings::default();
-        broker.set("transaction.state.log.num.partitions", 1);
+
         broker.extend(choices.settings("transactions", BROKER_SETTINGS));
         let writers = (0..count).map(|index| {
             let name = format!("writer-{index}");
@@ -167,15 +168,8 @@ impl TransactionPlan {
 
     /// Returns the settings of [`LEDGER`] or [`OUTPUT`]. They replace the brokers' defaults that would refuse or remove records.
     pub(crate) fn topic_settings(&self, topic: &str) -> DrawnSettings {
-        let mut settings = DrawnSettings::default();
-        settings.set("cleanup.policy", "delete");
+        let mut settings = ClusterPlan::plain_topic_settings();
         settings.set("max.message.bytes", OWN_BATCH_BYTES_MAX);
-        for name in ["retention.ms", "retention.bytes"] {
-            settings.set(name, -1);
-        }
-        for name in ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"] {
-            settings.set(name, i64::MAX);
-        }
         settings.set("delete.retention.ms", 86_400_000);
         if topic == OUTPUT {
             settings.extend(self.output.clone());

@@ -54,12 +54,7 @@ pub(crate) fn end_timeout(plan: &ProducerPlan) -> Duration {
 fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
     let config = &plan.config;
     // Without a rebootstrap, a client knows only the brokers of its last metadata.
-    let may_lose_cluster = !config.client.rebootstrap
-        && sim
-            .plan
-            .faults
-            .iter()
-            .any(|kind| matches!(kind, FaultKind::AllReplaced | FaultKind::WipedCluster));
+    let may_lose_cluster = !config.client.rebootstrap && sim.plan.faults.contains(&FaultKind::AllReplaced);
     // A broker may close an idle connection just before linger.ms ends. As in Kafka, the backoff with its jitter then applies.
     let reconnect_time = match world(sim).closes_idle_connections {
         true => config.client.reconnect_backoff.mul_f64(1.2),
@@ -68,7 +63,7 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
     ProducerPromises {
         acks: config.acks.to_wire(),
         is_idempotent: config.idempotence,
-        skips_cluster_check: !(config.client.metadata_cluster_check && config.client.rebootstrap),
+
         retries: config.retries,
         max_in_flight: config.client.max_in_flight,
         is_compressed: config.compression != Compression::None,

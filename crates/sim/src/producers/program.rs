@@ -65,9 +65,7 @@ pub(super) async fn run(recorder: ProducerRecorder) {
         session.end();
         if sim.phase() >= Phase::Draining && proof_deadline.is_none() {
             wait_for_backlog(&session).await;
-            // As with Kafka's producer, records for a partition that the new topic lacks hold their memory until they expire.
-            let expiry = if sim.history().deleted.is_empty() { Duration::ZERO } else { close_timeout(plan) };
-            proof_deadline = Some(sim.now() + proof_time(plan) + expiry);
+            proof_deadline = Some(sim.now() + proof_time(plan));
         }
         match proof_deadline.filter(|_| !has_failed) {
             Some(deadline) => prove_recovery(&recorder, prover, deadline).await,

@@ -227,7 +227,7 @@ impl Writer {
             let draft = self.records.plain(i32::try_from(partition).ok());
             let delivery = self.send(&draft, false).await?;
             let from = recorder.sim.now();
-            // The partition may be one of a deleted topic.
+            // In a destructive world, the partition may be one of a deleted topic.
             let Ok(result) = timeout(recorder.plan.recovery_time().max(RECOVERY), delivery).await else {
                 return Ok(false);
             };

@@ -15,7 +15,7 @@ use milena_broker::simulation::{
     SimulatedMembership,
 };
 use milena_protocol::{ApiKey, Frame};
-use milena_storage::FsyncPolicy;
+
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, FileSystem, MemoryFileSystem};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -118,6 +118,7 @@ impl Host {
         config.auto_create_topics = false;
         config.log.min_insync_replicas = i32::try_from(plan.min_in_sync).unwrap_or(1);
         config.offsets_topic_num_partitions = 1;
+        config.transactions.state_log_num_partitions = 1;
         config.fsync = plan.fsync;
         config.replica_lag_time_max = plan.lag_time_max;
         config.rack = Some(rack_of(id));
@@ -318,9 +319,6 @@ impl Host {
 
     /// Restores the power of the disk with the data that survived.
     fn restore_disk(&self, sim: &Sim) {
-        if sim.plan.fsync != FsyncPolicy::EveryBatch {
-            sim.note_disk_loss(self.id, false);
-        }
         let plan = {
             let mut rng = sim.rng("power-cut", self.id);
             if rng.percent(30) { CrashPlan::DropUnsynced } else { CrashPlan::Torn(rng.number()) }

@@ -27,8 +27,6 @@ struct Replica {
     start_count: u32,
     /// The highest log end offset that it has had.
     longest: i64,
-    /// Its disk certainly has all committed records below this offset. `None` from a loss of the disk until the next change.
-    complete_below: Option<i64>,
 }
 
 /// One change of a replica.
@@ -49,18 +47,11 @@ impl Observer {
             return;
         }
         let history = &mut *sim.history();
-        // A damaged log may have a gap below its high watermark, so do not assume that it has any committed record.
-        let committed =
-            if history.cluster.damaged_brokers.contains(&broker) { 0 } else { view.high_watermark };
-        let is_after_damage = history.cluster.damaged_brokers.contains(&broker)
-            && known.is_none_or(|known| known.complete_below.is_none());
         let has_new_start = known.is_none_or(|known| known.view.log_start_offset != view.log_start_offset);
-        let complete_below = known.and_then(|known| known.complete_below).unwrap_or(0).max(committed);
         let replica = Replica {
             view: view.clone(),
             start_count,
             longest: known.map_or(0, |known| known.longest).max(view.log_end_offset),
-            complete_below: Some(complete_below.min(view.log_end_offset)),
         };
         replicas.insert(broker, replica);
         let change = Change { sim, broker, view, log };
@@ -83,23 +74,14 @@ impl Observer {
         }
         // Record the removal now, with the current size of the log, because a later crash may shrink the log.
         if has_new_start {
-            change.note_removal(archived, is_after_damage);
+            change.note_removal(archived);
         }
         if view.leads {
             change.note_commits(before.filter(|before| before.leads), replicas, archived);
         }
     }
-
-    /// The broker's disk may have lost records.
-    pub(super) fn forget_disk(&mut self, broker: i32) {
-        for replica in self.0.values_mut().filter_map(|replicas| replicas.get_mut(&broker)) {
-            replica.complete_below = None;
-        }
-    }
 }
 
-/// Handles a leader's report that it cannot check the sequence numbers of a batch.
-///
 /// Handles a leader's report that it does not know a producer. The checkers tolerate the resulting duplicates only if the producer has
 /// written to this partition before, and the leader had a valid reason to drop its state. A leader that forgets a producer without a cause
 /// has a bug, and the duplicates that follow must fail the seed.
@@ -135,12 +117,6 @@ pub(super) fn note_forgotten_producer(
         Excuse::ProducerExpired
     } else if forgotten.first().is_some_and(is_removed) {
         Excuse::ProducerBatchesRemoved
-    } else if history.archive.lost(topic_id, partition).any(|lost| is_own(&lost.header()))
-        || (batch.base_sequence > 0 && history.cluster.damaged_brokers.contains(&leader))
-    {
-        Excuse::LostRecords
-    } else if batch.base_sequence > 0 && history.archive.topic_ids(topic).next() != Some(topic_id) {
-        Excuse::TopicRecreated
     } else {
         return;
     };
@@ -191,33 +167,26 @@ impl Change<'_> {
         }
     }
 
-    fn note_removal(&self, archived: &mut ArchivedLog, is_damage: bool) {
+    fn note_removal(&self, archived: &mut ArchivedLog) {
         let ReplicaView { ref topic, partition, log_start_offset: start_offset, .. } = *self.view;
         let (at, broker) = (self.sim.now(), self.broker);
-        // After a loss, the log may start again below an earlier start.
-        let last =
-            archived.removals.last().filter(|last| archived.losses.iter().all(|loss| loss.at < last.at));
-        if start_offset > last.map_or(0, |last| last.start_offset) {
+        if start_offset > archived.removals.last().map_or(0, |last| last.start_offset) {
             note!(self.sim.trace, "b{broker} starts {topic}-{partition} at {start_offset}");
-            let remaining_bytes = self.log.size();
-            archived.removals.push(Removal { at, broker, start_offset, remaining_bytes, is_damage });
+            archived.removals.push(Removal { at, broker, start_offset, remaining_bytes: self.log.size() });
         }
     }
 
     /// Archives what a leader has newly committed. `before` is its previous state, or `None` if it has just become the leader.
-    fn note_commits(&self, before: Option<ReplicaView>, replicas: &mut Replicas, archived: &mut ArchivedLog) {
-        let high_watermark = self.view.high_watermark;
-        if self.view.leader_epoch < archived.leader_epoch {
-            let from = before.map_or(high_watermark, |before| before.high_watermark);
-            archived.late_commit_times.extend((from < high_watermark).then_some(self.sim.now()));
-            return archived.late_commits.extend(self.read(from, high_watermark));
-        }
+    ///
+    /// A deposed leader may still advance its high watermark, over records that its successor had already fetched. Those count too.
+    fn note_commits(&self, before: Option<ReplicaView>, replicas: &Replicas, archived: &mut ArchivedLog) {
+        let ReplicaView { high_watermark, leader_epoch, .. } = *self.view;
         // Another broker may have led in between, without this one noticing.
-        if before.as_ref().is_none_or(|before| before.leader_epoch != self.view.leader_epoch) {
-            self.note_losses(replicas, archived);
+        let is_new_leader = before.is_none_or(|before| before.leader_epoch != leader_epoch);
+        if is_new_leader && leader_epoch >= archived.leader_epoch {
+            self.note_losses(archived);
+            archived.leader_epoch = leader_epoch;
         }
-        archived.leader_epoch = self.view.leader_epoch;
-        archived.adopt_late_commits(self.view.log_start_offset, self.sim.now());
         if high_watermark > archived.end_offset {
             for batch in self.read(archived.end_offset, high_watermark) {
                 archived.push(batch, self.sim.now());
@@ -226,10 +195,10 @@ impl Change<'_> {
         }
     }
 
-    fn note_losses(&self, replicas: &Replicas, archived: &mut ArchivedLog) {
+    fn note_losses(&self, archived: &mut ArchivedLog) {
         let ReplicaView { ref topic, partition, log_start_offset, log_end_offset, .. } = *self.view;
         let stored = self.read(log_start_offset, log_end_offset);
-        let batches = archived.take_missing(&stored, log_start_offset, log_end_offset);
+        let batches = archived.take_missing(&stored, log_start_offset..log_end_offset);
         let Some(first) = batches.first().map(|batch| batch.header().base_offset) else { return };
         note!(
             self.sim.trace,
@@ -238,34 +207,17 @@ impl Change<'_> {
             batches.len()
         );
         self.sim.visit("cluster: committed records were lost");
-        let state = self.sim.registry.cluster_state();
-        let others = if let Some(of) = state.partition(topic, partition) {
-            of.original_replicas()
-        } else {
-            Vec::new()
-        };
-        let holders = others.into_iter().filter(|id| *id != self.broker);
-        let holders = holders.filter_map(|id| Some((id, replicas.get(&id)?.complete_below?))).collect();
-        archived.losses.push(Loss { at: self.sim.now(), leader: self.broker, batches, holders });
+        archived.losses.push(Loss { at: self.sim.now(), leader: self.broker, batches });
     }
 
-    fn count_copies(&self, replicas: &mut Replicas, archived: &mut ArchivedLog) {
+    fn count_copies(&self, replicas: &Replicas, archived: &mut ArchivedLog) {
         let ReplicaView { ref topic, topic_id, partition, high_watermark: offset, .. } = *self.view;
         let state = self.sim.registry.cluster_state();
         let assigned = state.topics.get(topic).filter(|topic| topic.id == topic_id);
         let Some(assigned) = assigned.and_then(|topic| topic.partition(partition)) else { return };
-        for (_, replica) in replicas.iter_mut().filter(|(id, _)| assigned.isr.contains(id)) {
-            if replica.view.leader_epoch == self.view.leader_epoch && replica.view.log_end_offset >= offset {
-                replica.complete_below = replica.complete_below.map(|_| offset);
-            }
-        }
-        // Skip the check for a stale leader, whose ISR may differ from the controller's, and for lost records that have reappeared.
-        let mut lost = archived.losses.iter().flat_map(|loss| &loss.batches);
-        // Also skip it if the high watermark has only jumped to a new log start offset, which commits no record.
-        if assigned.leader_epoch == self.view.leader_epoch
-            && offset > self.view.log_start_offset
-            && lost.all(|batch| batch.header().next_offset() != offset)
-        {
+        // A deposed leader's ISR may differ from the controller's. And a high watermark that has only jumped to a new log start offset
+        // commits no record.
+        if assigned.leader_epoch == self.view.leader_epoch && offset > self.view.log_start_offset {
             let copies = replicas.values().filter(|replica| replica.longest >= offset).count();
             let min_in_sync = usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
             let required = min_in_sync.min(assigned.original_replicas().len());

@@ -87,8 +87,7 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
         let mut history = sim.history();
         // The next consumer cannot use an offset that retention has passed, so nothing renews it.
         let is_in_log = |(topic, index): &(String, i32), offset: i64| {
-            let mut ids = history.archive.topic_ids(topic);
-            ids.all(|id| offset >= history.log_start_offset(id, *index, Duration::MAX))
+            offset >= history.log_start_offset(history.archive.topic_id(topic), *index, Duration::MAX)
         };
         let expired = before.iter().find(|(at, offset)| !after.contains_key(at) && is_in_log(at, **offset));
         let violation =

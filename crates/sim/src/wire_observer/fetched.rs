@@ -11,12 +11,12 @@ use milena_core::network::ConnectionId;
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordBatches;
-use milena_protocol::{ApiKey, ErrorCode, Uuid};
+use milena_protocol::{ErrorCode, Uuid};
 
 use super::MAX_INFLATED;
 use super::grouped::GroupObserver;
 use crate::history::{Partition, Refused, Step, Watermark, record_hash};
-use crate::plan::{LEDGER, OUTPUT, TOPIC};
+use crate::plan::TOPIC;
 
 /// The topic id, or the name in an old version, and the partition.
 type FetchedPartition = (Uuid, String, i32);
@@ -103,22 +103,16 @@ impl FetchObserver {
                 let is_overtaken = last.is_some_and(|(number, connection)| {
                     connection != source.connection && number > asked.responses_before
                 });
-                if !is_overtaken
-                    && wire_observer.history.archive.topic_ids(TOPIC).any(|id| id == topic.topic_id)
-                {
+                if !is_overtaken && wire_observer.history.archive.topic_id(TOPIC) == topic.topic_id {
                     self.note_watermark(&mut wire_observer, source.broker, topic.topic_id, *known, &data);
                 }
                 let partition = (name, data.partition_index);
                 match data.error_code {
                     ErrorCode::NONE => {
-                        asked.note_records(&mut wire_observer, partition, topic.topic_id, known.offset, data);
+                        asked.note_records(&mut wire_observer, partition, known.offset, data);
                     }
                     ErrorCode::OFFSET_OUT_OF_RANGE => {
                         wire_observer.push(partition, Step::OutOfRange(known.offset));
-                        if known.leader_epoch < 0 {
-                            let refused = (topic.topic_id, topic.topic.clone(), data.partition_index);
-                            note_refusal_without_epoch(&mut wire_observer, source.broker, &refused);
-                        }
                     }
                     _ => {}
                 }
@@ -170,44 +164,19 @@ impl FetchObserver {
     }
 }
 
-/// Notes an OFFSET_OUT_OF_RANGE for an output of the transactional programs, if the brokers are too old to give the consumer
-/// leader epochs, and the answer comes from a former leader.
-fn note_refusal_without_epoch(
-    wire_observer: &mut GroupObserver<'_>,
-    broker: i32,
-    (id, name, partition): &FetchedPartition,
-) {
-    let history = &mut *wire_observer.history;
-    if history.old_versions.get(&ApiKey::Metadata).is_none_or(|offered| *offered >= 9) {
-        return;
-    }
-    for topic in [LEDGER, OUTPUT] {
-        let Some(topic_id) = history.archive.topic_ids(topic).last() else { continue };
-        let leaders =
-            history.leaders.iter().filter(|of| (of.topic_id, of.partition) == (topic_id, *partition));
-        let is_replaced =
-            leaders.max_by_key(|leader| leader.leader_epoch).is_some_and(|newest| newest.broker != broker);
-        if (topic == name || topic_id == *id) && is_replaced {
-            let refusal = (wire_observer.client, (topic, *partition), wire_observer.sim.now());
-            history.transactions.refusals_without_epoch.push(refusal);
-        }
-    }
-}
-
 impl PendingFetch {
     /// Notes the records from the offset `next` on, and the offsets between them.
     fn note_records(
         &self,
         wire_observer: &mut GroupObserver<'_>,
         partition: Partition,
-        topic_id: Uuid,
         mut next: i64,
         data: PartitionData,
     ) {
         let Some(consumer) = wire_observer.consumer else { return };
         let mut pass = |wire_observer: &mut GroupObserver<'_>, end: i64, step: i64, is_hole| {
             if next < end {
-                wire_observer.push(partition, Step::Passed { topic_id, offsets: next..end, is_hole });
+                wire_observer.push(partition, Step::Passed { offsets: next..end, is_hole });
             }
             next = next.max(end + step);
         };
@@ -227,13 +196,8 @@ impl PendingFetch {
                 pass(wire_observer, record.offset, 1, true);
                 size += record.value.as_ref().map_or(0, Bytes::len);
                 let content = record_hash(&record.key, &record.value, record.headers.iter());
-                // A copy that was fetched by name may still wait in a reader. A later fetch by id must not give it that id.
                 let served = &mut wire_observer.history.consumers.consumers[consumer.0].served;
-                let known =
-                    served.entry((partition, record.offset, record.timestamp, content)).or_insert(topic_id);
-                if !known.is_zero() {
-                    *known = topic_id;
-                }
+                served.insert((partition, record.offset, record.timestamp, content));
             }
             pass(wire_observer, header.next_offset(), 0, true);
             let largest = &mut wire_observer.history.consumers.consumers[consumer.0].largest_batch;

@@ -13,7 +13,7 @@ use milena_protocol::messages::{
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, Uuid};
 
 use super::decode;
-use crate::history::{CommitResponse, ConsumerId, EventId, History, NO_PARTITION, Partition, Point, Step};
+use crate::history::{CommitResponse, ConsumerId, EventId, History, NO_PARTITION, Partition, Step};
 use crate::plan::{SIDE_TOPIC, TOPIC};
 use crate::sim::Sim;
 
@@ -75,8 +75,10 @@ impl GroupObserver<'_> {
                 for topic in OffsetCommitRequest::decode(body, version).ok()?.topics {
                     let name = self.topic(&topic.name, topic.topic_id);
                     for of in topic.partitions {
-                        let point = Point { topic_id: topic.topic_id, offset: of.committed_offset };
-                        self.push((name, of.partition_index), Step::Commit(point, CommitResponse::Unknown));
+                        self.push(
+                            (name, of.partition_index),
+                            Step::Commit(of.committed_offset, CommitResponse::Unknown),
+                        );
                     }
                 }
                 PendingGroupRequest::Commit(sent..self.next_event())
@@ -207,7 +209,7 @@ impl GroupObserver<'_> {
             let history = &mut self.history.consumers;
             for event in history.events.get_mut(events.clone()).unwrap_or_default() {
                 let of = topic.partitions.iter().find(|of| (name, of.partition_index) == event.partition);
-                let (Some(of), Step::Commit(point, response)) = (of, &mut event.step) else { continue };
+                let (Some(of), Step::Commit(offset, response)) = (of, &mut event.step) else { continue };
                 *response = match of.error_code {
                     ErrorCode::NONE => CommitResponse::Accepted(received),
                     ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
@@ -222,8 +224,8 @@ impl GroupObserver<'_> {
                     _ => CommitResponse::Refused,
                 };
                 if let Some(owned) = history.consumers[event.consumer.0].owned.get_mut(&event.partition) {
-                    owned.is_uncommitted &= !of.error_code.is_ok()
-                        || owned.handled.is_some_and(|handled| handled.offset > point.offset);
+                    owned.is_uncommitted &=
+                        !of.error_code.is_ok() || owned.handled.is_some_and(|handled| handled > *offset);
                 }
             }
         }
@@ -233,10 +235,7 @@ impl GroupObserver<'_> {
         for topic in response.topics.iter().filter(|_| response.error_code.is_ok()) {
             let name = self.topic(&topic.name, Uuid::ZERO);
             for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
-                self.push(
-                    (name, of.partition_index),
-                    Step::LookedUp(Point::anywhere(of.committed_offset), sent),
-                );
+                self.push((name, of.partition_index), Step::LookedUp(of.committed_offset, sent));
             }
         }
         for topic in
@@ -244,8 +243,7 @@ impl GroupObserver<'_> {
         {
             let name = self.topic(&topic.name, topic.topic_id);
             for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
-                let point = Point { topic_id: topic.topic_id, offset: of.committed_offset };
-                self.push((name, of.partition_index), Step::LookedUp(point, sent));
+                self.push((name, of.partition_index), Step::LookedUp(of.committed_offset, sent));
             }
         }
     }

@@ -7,7 +7,6 @@ mod fetched;
 mod grouped;
 mod initialized;
 mod produced;
-mod topic_ids;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +16,8 @@ use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, FetchRequest,
-    FetchResponse, InitProducerIdRequest, MetadataResponse, ProduceRequest, ProduceResponse,
-    ShareAcknowledgeRequest, ShareFetchRequest,
+    FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse, ShareAcknowledgeRequest,
+    ShareFetchRequest,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header};
 
@@ -29,7 +28,6 @@ use fetched::{FetchObserver, PendingFetch};
 use grouped::{GroupObserver, PendingGroupRequest};
 use initialized::PendingInit;
 use produced::RequestRecords;
-use topic_ids::TopicIdObserver;
 
 /// The maximum size of a batch.
 const MAX_INFLATED: usize = 1 << 24;
@@ -46,7 +44,6 @@ pub(crate) struct WireObserver {
     /// Requests without a response, by connection and correlation id, with their versions and times.
     asked: BTreeMap<(ConnectionId, i32), (i16, Duration, PendingRequest)>,
     fetches: FetchObserver,
-    topic_ids: BTreeMap<ConsumerId, TopicIdObserver>,
 }
 
 enum PendingRequest {
@@ -54,7 +51,7 @@ enum PendingRequest {
     Fetch(Option<ConsumerId>, PendingFetch),
     ShareFetch(PendingShareFetch),
     Init(PendingInit),
-    Metadata(ConsumerId),
+
     Transaction(ApiKey),
     Coordinator(Option<ConsumerId>, PendingGroupRequest),
 }
@@ -62,14 +59,7 @@ enum PendingRequest {
 impl WireObserver {
     pub(crate) fn new(sim: Arc<Sim>, client: u32) -> Self {
         let fetches = FetchObserver::default();
-        Self {
-            sim,
-            client,
-            brokers: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            fetches,
-            topic_ids: BTreeMap::new(),
-        }
+        Self { sim, client, brokers: BTreeMap::new(), asked: BTreeMap::new(), fetches }
     }
 
     /// Adds a connection.
@@ -141,10 +131,6 @@ impl WireObserver {
                 }
                 Some(PendingRequest::Transaction(api))
             }
-            Some(api @ ApiKey::Metadata) => {
-                self.sim.trigger(Trigger::Request(api), self.broker(connection));
-                consumer.map(PendingRequest::Metadata)
-            }
             Some(api) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
@@ -186,14 +172,6 @@ impl WireObserver {
             PendingRequest::ShareFetch(asked) => {
                 if let Some(response) = decode(ApiKey::ShareFetch, version, frame) {
                     asked.note_response(&response, self.sim.now(), &mut history.share);
-                }
-            }
-            PendingRequest::Metadata(consumer) => {
-                if !history.deleted.is_empty()
-                    && let Some(response) = decode::<MetadataResponse>(ApiKey::Metadata, version, frame)
-                    && self.topic_ids.entry(consumer).or_default().note_response(&response, &history)
-                {
-                    history.consumers.consumers[consumer.0].misled_at.get_or_insert(self.sim.now());
                 }
             }
             PendingRequest::Init(asked) => asked.note_response(&mut history),

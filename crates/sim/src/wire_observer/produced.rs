@@ -1,6 +1,4 @@
 //! Observes the records that producers send, and the brokers' responses to them.
-//!
-//! A topic that is deleted and recreated keeps its name. So only the requests show which topic a record belongs to.
 
 use std::time::Duration;
 
@@ -42,17 +40,11 @@ pub(super) fn note_request(
             let mut records = Vec::new();
             for batch in RecordBatches::new(batches).flatten() {
                 let decoded = batch.records(MAX_INFLATED).into_iter().flatten().flatten();
-                let (topic_id, header) = (topic.topic_id, batch.header());
+                let header = batch.header();
                 let (producer_id, sequence) =
                     (header.producer_id, (header.producer_epoch, header.base_sequence));
-                let attempt = ProduceAttempt {
-                    at,
-                    topic_id,
-                    partition: data.index,
-                    producer_id,
-                    sequence,
-                    response: None,
-                };
+                let attempt =
+                    ProduceAttempt { at, partition: data.index, producer_id, sequence, response: None };
                 records.extend(decoded.filter_map(|record| note_attempt(&record, attempt, history)));
             }
             count += records.len();
