@@ -215,6 +215,10 @@ pub struct Leader {
 /// The recorded events of a run.
 #[derive(Debug, Clone, Default)]
 pub struct History {
+    /// Whether the run may have faults of any kind.
+    pub has_faults: bool,
+    /// Whether it is a small world, whose only faults are those that it aims at.
+    pub is_small_world: bool,
     /// The errors that the proxy has put into responses.
     pub injected_errors: Vec<InjectedError>,
     /// The APIs that the proxy has made look old, each with the highest version that it has offered.

@@ -66,7 +66,7 @@ async fn work(program: Arc<Program>) -> Result<()> {
             }
             worker.handle(record);
         }
-        if program.does("closes-from-other-task", 40) {
+        if program.makes_mistake("closes-from-other-task", 40) {
             queue.control().close();
         }
         if program.rng().one_in(2) {

@@ -96,6 +96,8 @@ impl Sim {
         registry: SimulatedRegistry,
         hosts: Vec<Arc<Host>>,
     ) -> Arc<Self> {
+        let is_small_world = plan.choices.world().small_world().is_some();
+        let history = History { has_faults: plan.has_faults, is_small_world, ..History::default() };
         Arc::new(Self {
             plan,
             trace,
@@ -106,7 +108,7 @@ impl Sim {
             phase_changed: Notify::new(),
             triggers: broadcast::Sender::new(16),
             started: Instant::now(),
-            history: Mutex::default(),
+            history: Mutex::new(history),
             observer: Mutex::default(),
             clients: Mutex::default(),
             rngs: Mutex::default(),

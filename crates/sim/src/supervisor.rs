@@ -75,6 +75,7 @@ impl Program {
             transaction_timeout: timeout_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())),
             retries: config.retries,
             delivery_timeout: config.delivery_timeout,
+            is_extreme: plan.is_extreme(),
             ..Instance::default()
         });
         Arc::new(Self {
@@ -103,6 +104,19 @@ impl Program {
         self.sim.phase() == Phase::Running && self.has(feature) && self.rng().one_in(odds)
     }
 
+    /// Like [`does`](Self::does), for misbehaviour that can make a call fail. It is then the cause of that error.
+    pub(crate) fn makes_mistake(&self, feature: &str, odds: u64) -> bool {
+        let does = self.does(feature, odds);
+        if does {
+            self.note_mistake();
+        }
+        does
+    }
+
+    fn note_mistake(&self) {
+        self.sim.history().instances[self.instance].mistakes.push(self.sim.now());
+    }
+
     /// Whether the programs of this seed have a feature.
     pub(crate) fn has(&self, feature: &str) -> bool {
         self.sim.plan.choices.has(feature, 50)
@@ -124,11 +138,12 @@ impl Program {
 
     /// Takes the time of a handler. A stall can outlast a transaction, the poll interval and a lock.
     pub(crate) async fn work(&self) {
-        self.pause(if self.does("program-stalls", 20) { secs(9) } else { ms(30) }).await;
+        self.pause(if self.makes_mistake("program-stalls", 20) { secs(9) } else { ms(30) }).await;
     }
 
     /// Returns the timeout for `close`. It is often too short.
     pub(crate) fn close_timeout(&self) -> Duration {
+        self.note_mistake();
         ms(spread(&mut self.rng(), 0, 5_000).unsigned_abs())
     }
 
@@ -187,15 +202,17 @@ impl Program {
     /// Adds an error to the history. The program stops if its errors keep naming one of its settings.
     pub(crate) fn log(&self, error: &Error) {
         self.note(format_args!("error: {error}"));
-        let (at, text) = (self.sim.now(), error.to_string());
+        let limits = self.plan.limits_in(&error.to_string());
+        let found =
+            ProgramError { at: self.sim.now(), error: error.clone(), names_own_limit: !limits.is_empty() };
         if self.sim.phase() > Phase::Running {
             let mut blamed = self.blamed.lock();
-            blamed.extend(self.plan.limits_in(&text));
+            blamed.extend(limits);
             if blamed.len() >= ERRORS_BEFORE_CORRECTION as usize {
                 self.is_stopping.store(true, Ordering::Relaxed);
             }
         }
-        self.sim.history().instances[self.instance].errors.push(ProgramError { at, error: error.clone() });
+        self.sim.history().instances[self.instance].errors.push(found);
     }
 }
 

@@ -7,7 +7,7 @@ use milena::consumer::StartAt;
 
 use super::{Verdict, consumed, group, positions};
 use crate::history::Step::{Assigned, EpochEnd, GotReader, Handled, OutOfRange, Paused, Released, Sought};
-use crate::history::{CommitResponse, ConsumerId, ConsumerState, History, Release, Step};
+use crate::history::{CommitResponse, ConsumerId, ConsumerState, Failure, History, Release, Step};
 
 const STORES: (&str, &str) = ("enable.auto.offset.store", "false");
 
@@ -17,6 +17,19 @@ fn returned(offset: i64) -> Step {
 
 fn commit(offset: i64) -> Step {
     Step::Commit(offset, CommitResponse::Accepted(0))
+}
+
+fn failure(kind: ErrorKind) -> Failure {
+    let text = String::new();
+    Failure {
+        kind,
+        code: None,
+        partition: None,
+        is_retriable: true,
+        is_fatal: false,
+        maybe_written: false,
+        text,
+    }
 }
 
 fn first(offset: i64) -> Step {
@@ -77,10 +90,27 @@ fn record_must_be_the_next_one_or_have_a_reason() {
         (vec![Paused(true), returned(2)], "returned while paused"),
         (vec![Released(Release::Revoked), returned(2)], "not assigned"),
         (vec![Step::Position(3)], "skipped"),
-        (vec![Step::Failed(ErrorKind::OffsetOutOfRange, None, String::new())], "given up"),
+        (vec![Step::Failed(failure(ErrorKind::OffsetOutOfRange))], "given up"),
     ] {
         check(STORES, &steps, expected);
     }
+}
+
+#[test]
+fn error_needs_a_cause_unless_it_is_safe_and_under_faults() {
+    let is_reported = |failure, has_faults, is_extreme| {
+        let mut history = history(STORES, &[Step::Failed(failure)], 0..0);
+        history.has_faults = has_faults;
+        history.consumers.consumers[0].is_extreme = is_extreme;
+        !violation(&history).is_empty()
+    };
+    let timeout = || failure(ErrorKind::Timeout);
+    assert!(!is_reported(timeout(), true, false));
+    assert!(!is_reported(timeout(), false, true));
+    assert!(is_reported(timeout(), false, false));
+    assert!(is_reported(Failure { is_fatal: true, ..timeout() }, true, false));
+    assert!(is_reported(failure(ErrorKind::Corrupt), true, false));
+    assert!(is_reported(failure(ErrorKind::Bug), true, true));
 }
 
 #[test]

@@ -69,7 +69,7 @@ impl FailedRecord<'_> {
     }
 
     /// A record may also fail with its transaction or its producer. The root cause is checked separately: here if it is another record, and
-    /// in `program_errors` if it is an error that the program got.
+    /// in `errors` if it is an error that the program got.
     fn has_reason_in_transaction(&self, queued: Queued) -> bool {
         let instance = &self.history.instances[queued.client as usize];
         let records = &self.history.transactions.records;

@@ -9,6 +9,7 @@ mod consumer_tests;
 pub mod content;
 pub mod damage;
 pub mod durability;
+pub mod errors;
 mod evidence;
 pub mod exactly_once;
 pub mod failover;
@@ -27,7 +28,7 @@ mod processor_tests;
 #[cfg(test)]
 mod producer_tests;
 pub mod producers;
-pub mod program_errors;
+
 pub mod replicas;
 pub mod share_group;
 #[cfg(test)]
@@ -55,7 +56,7 @@ const CHECKERS: [Checker; 15] = [
     positions::check,
     group::check,
     exactly_once::check,
-    program_errors::check,
+    errors::check,
     share_group::check,
 ];
 
@@ -92,5 +93,6 @@ pub fn abandon(history: &History) -> Verdict {
 fn seen_by_programs(history: &History) -> Verdict {
     let mut violations = [&history.broken[..], &history.consumers.violations].concat();
     violations.extend(producers::find_missed_deadlines(history));
+    violations.extend(errors::find_bugs(history));
     Verdict { violations, ..Verdict::default() }
 }

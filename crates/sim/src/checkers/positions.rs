@@ -10,10 +10,13 @@ use milena::ErrorKind;
 use milena::consumer::StartAt;
 use milena_protocol::ErrorCode;
 
+use super::errors;
 use super::evidence::Evidence;
+use super::liveness::RECOVERY;
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, History, NO_PARTITION, OFFSETS_TOPIC, Step,
+    CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, Failure, History, NO_PARTITION,
+    OFFSETS_TOPIC, Step,
 };
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
@@ -28,8 +31,9 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             Step::Returned(_) | Step::Position(_) => (Check::Positions, None),
             Step::Closed { .. } if event.partition != NO_PARTITION => (Check::Commits, None),
             Step::Commit(..) | Step::Confirmed { .. } => (Check::Commits, None),
-            Step::Failed(_, code, _) => {
-                (Check::Errors, track.excuse_error(event, code).filter(|_| violation.is_some()))
+            Step::Failed(ref failure) | Step::CommitFailed(ref failure) => {
+                track.judge_error(event, failure, verdict);
+                continue;
             }
             _ => {
                 verdict.violations.extend(violation);
@@ -143,9 +147,6 @@ impl<'a> Track<'a> {
             Step::Commit(offset, response) => return self.commit(offset, response),
             Step::Confirmed { called, offset } => return self.check_confirmed(event, called..id, offset),
             Step::Closed { called } => return self.check_closed(event, called..id),
-            Step::Failed(kind, code, _) if !self.is_explained(event, kind, code) => {
-                return Some("given up".to_owned());
-            }
             _ => {}
         }
         None
@@ -279,24 +280,52 @@ impl<'a> Track<'a> {
         (!is_committed).then(|| "closed without a commit".to_owned())
     }
 
-    /// Whether the injected faults or the settings explain an error of a poll.
-    fn is_explained(&self, event: &ConsumerEvent, kind: ErrorKind, code: Option<ErrorCode>) -> bool {
+    /// Judges an error of a poll or of a commit by the rules of [`errors`].
+    fn judge_error(&self, event: &ConsumerEvent, failure: &Failure, verdict: &mut Verdict) {
+        let (history, is_of_commit) = (self.history, matches!(event.step, Step::CommitFailed(_)));
+        // A consumer retries by itself, so no fault of a small world should reach its polls. And a member that is still refused long after
+        // the faults counts as settled, so its error must have a cause.
+        let is_under_faults = history.has_faults
+            && (is_of_commit || (!history.is_small_world && event.at <= history.healed_at + RECOVERY));
+        if is_under_faults && errors::is_safe(failure) {
+            return verdict.judge(Check::SafeErrors, None, None);
+        }
+        if self.has_cause(event, failure) || (is_of_commit && self.explains_failed_commit(event, failure)) {
+            return verdict.judge(Check::Errors, None, None);
+        }
+        let violation = format!("given up: c{} {event:?}", self.consumer.machine);
+        verdict.judge(Check::Errors, self.excuse_error(event, failure), Some(violation));
+    }
+
+    /// Whether the member's group or its own program has made a commit fail.
+    fn explains_failed_commit(&self, event: &ConsumerEvent, failure: &Failure) -> bool {
+        let events = &self.history.consumers.events;
+        let mut own = events.iter().filter(|other| other.consumer == event.consumer);
+        match failure.kind {
+            // The member has given up a partition, or is about to.
+            ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress => {
+                own.any(|other| matches!(other.step, Step::Released(_)))
+                    || self.history.group.has_assigned_since(event.at)
+            }
+            // Another task of the program has closed the consumer.
+            ErrorKind::Closed => self.consumer.topics.is_empty(),
+            _ => false,
+        }
+    }
+
+    /// Whether the injected faults or the settings explain an error.
+    fn has_cause(&self, event: &ConsumerEvent, failure: &Failure) -> bool {
+        let Failure { kind, code, .. } = *failure;
         let Self { history, consumer, .. } = self;
         let is_static = consumer.setting("group.instance.id").is_some();
         let is_expected = match (kind, code) {
             (ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated, _) => {
                 consumer.offset_reset() == "none" && self.evidence.has_lost_position()
             }
-            (ErrorKind::Unsupported, _) => {
-                matches!(&event.step, Step::Failed(.., text) if history.lacks_version_for(text))
-            }
+            (ErrorKind::Unsupported, _) => history.lacks_version_for(&failure.text),
             (ErrorKind::UnknownTopic, _) => consumer.setting("milena.missing.topic.timeout.ms").is_some(),
             // The static member before this one has crashed, and its session has not ended yet.
             (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
-            // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
-            (_, Some(ErrorCode::FENCED_INSTANCE_ID)) => {
-                is_static && history.group.unanswered_joins.get(&consumer.machine) > Some(&0)
-            }
             _ => false,
         };
         is_expected
@@ -309,15 +338,30 @@ impl<'a> Track<'a> {
             || code.is_some_and(|code| history.consumers.expected_errors.contains(&code))
     }
 
-    fn excuse_error(&self, event: &ConsumerEvent, code: Option<ErrorCode>) -> Option<Excuse> {
-        let is_fenced = code == Some(ErrorCode::FENCED_INSTANCE_ID)
-            && self.consumer.setting("group.instance.id").is_some();
-        // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
-        // A former coordinator that is cut off may still have an earlier id.
-        if is_fenced && self.history.has_moved(OFFSETS_TOPIC, self.consumer.started_at, event.at) {
+    fn excuse_error(&self, event: &ConsumerEvent, failure: &Failure) -> Option<Excuse> {
+        let Self { history, consumer, .. } = self;
+        let is_fenced = failure.code == Some(ErrorCode::FENCED_INSTANCE_ID)
+            && consumer.setting("group.instance.id").is_some();
+        let has_moved = |since| history.has_moved(OFFSETS_TOPIC, since, event.at);
+        // Like Kafka's, a new coordinator knows only the assignor that the group uses, and not the others that its members support.
+        let lacks_assignor = failure.code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
+            && history.consumers.consumers.iter().any(|member| {
+                member.setting("partition.assignment.strategy").is_some_and(|list| list.contains(','))
+            });
+        if failure.kind == ErrorKind::Bug {
+            None
+        } else if is_fenced && history.group.has_unanswered_join(consumer.machine) {
+            Some(Excuse::LateJoin)
+        } else if is_fenced && has_moved(consumer.started_at) {
+            // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete. A former coordinator
+            // that is cut off may still have an earlier id.
             Some(Excuse::CoordinatorMoved)
+        } else if lacks_assignor && has_moved(Duration::ZERO) {
+            Some(Excuse::CoordinatorMoved)
+        } else if lacks_assignor && history.group.protocols.len() > 1 {
+            Some(Excuse::GroupRecreated)
         } else {
-            self.consumer.is_extreme.then_some(Excuse::ExtremeSetting)
+            consumer.is_extreme.then_some(Excuse::ExtremeSetting)
         }
     }
 }

@@ -53,6 +53,8 @@ pub(crate) enum Check {
     ShareGroup,
     /// An error of a consumer or of a transaction has a cause.
     Errors,
+    /// An error under faults needs no cause, because it is safe. This only counts them.
+    SafeErrors,
     /// A transaction ends, its writer and its reader go on, and the processors reach each input.
     TransactionsEnd,
     /// The cluster, the producers and the consumers work again when the faults are healed.

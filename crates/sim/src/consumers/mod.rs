@@ -35,12 +35,6 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
             // The second error code is how the coordinator refuses the conversion of a group that is too large.
             expected.extend([ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::GROUP_ID_NOT_FOUND]);
         }
-        // Like Kafka's, a new coordinator knows only the assignor that the group uses.
-        if plan.machines.iter().any(|member| {
-            member.settings.get("partition.assignment.strategy").is_some_and(|list| list.contains(','))
-        }) {
-            expected.push(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-        }
         if is_set("group.consumer.migration.policy") && coordinator.protocols == Protocols::Mixed {
             expected.extend([ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::INCONSISTENT_GROUP_PROTOCOL]);
         }

@@ -187,7 +187,7 @@ impl Program {
     /// Records an error of a poll.
     pub(super) fn note_error(&self, error: &Error) {
         let partition = error_partition(error).unwrap_or(NO_PARTITION);
-        self.record(partition, Step::Failed(error.kind(), error.code(), error.to_string()));
+        self.record(partition, Step::Failed(error.into()));
         if partition == NO_PARTITION {
             self.with_state(|state| state.refused_at = Some(self.sim.now()));
         }

@@ -14,10 +14,10 @@ use tokio::time::{sleep, timeout};
 use super::memory;
 use super::operator::Control;
 use super::program::{Polled, Program, error_partition, partition_of};
-use crate::history::{EventId, Partition, Release, Step};
+use crate::history::{EventId, NO_PARTITION, Partition, Release, Step};
 use crate::plan::{CommitStyle, ReadStyle, UsagePattern, ms};
+use crate::process;
 use crate::sim::Phase;
-use crate::{note, process};
 
 /// A program without auto-commit commits when it has had no records for this time.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(700);
@@ -326,7 +326,7 @@ pub(super) async fn confirm(
         }
         Ok(Err(error)) => {
             program.sim.visit("a commit failed");
-            note!(program.sim.trace, "c{} cannot commit: {error}", program.machine);
+            program.record(NO_PARTITION, Step::CommitFailed((&error).into()));
         }
         Err(_) => program.sim.visit("a commit was dropped"),
     }

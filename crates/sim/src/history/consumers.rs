@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use milena::ErrorKind;
 use milena::consumer::StartAt;
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::excuse::Excuse;
 use super::processors::{ProcessorRules, WorkStep};
+use super::producers::Failure;
 
 /// A topic's name and a partition's number.
 pub type Partition = (&'static str, i32);
@@ -83,7 +83,9 @@ pub enum Step {
     /// The program asks for the committed offset.
     AsksForCommitted,
     /// A poll has returned this error.
-    Failed(ErrorKind, Option<ErrorCode>, String),
+    Failed(Failure),
+    /// A commit has returned this error.
+    CommitFailed(Failure),
     /// A commit has returned `Ok`. It was called before the event `called`, and must cover the records before `offset`.
     Confirmed {
         /// The first event after the call.

@@ -31,6 +31,10 @@ pub enum Excuse {
     PositionRemoved,
     /// Responses that no client has received may have used up the deliveries of a share group's record.
     UnseenDeliveries,
+    /// A JoinGroup without a member id has had no response. If it arrives late, no coordinator can tell it from that of a newer instance.
+    LateJoin,
+    /// A jump of the coordinator's clock may have ended a transaction between the verification of its offsets and their write.
+    ClockJump,
     /// A batch has arrived after the abort of its transaction, at a leader that does not verify batches with the coordinator.
     UnverifiedLateBatch,
     /// A proxy or a broker has closed the connection because of the size of a request.

@@ -20,6 +20,18 @@ pub struct GroupHistory {
 }
 
 impl GroupHistory {
+    /// Whether a member has got an assignment at this time or later.
+    #[must_use]
+    pub fn has_assigned_since(&self, since: Duration) -> bool {
+        self.assigned.values().any(|(_, last_response_at)| *last_response_at >= since)
+    }
+
+    /// Whether a JoinGroup of this machine without a member id may still be on its way.
+    #[must_use]
+    pub fn has_unanswered_join(&self, machine: u32) -> bool {
+        self.unanswered_joins.get(&machine).is_some_and(|count| *count > 0)
+    }
+
     /// Whether a static member has started again, and the group has not rebalanced since. As in Kafka, the new instance then gets the old
     /// assignment, even if the old instance was about to ask for another one.
     #[must_use]

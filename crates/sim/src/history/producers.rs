@@ -87,7 +87,7 @@ pub enum Outcome {
     Failed(Failure),
 }
 
-/// The error of a record.
+/// The error of a record or of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The kind.

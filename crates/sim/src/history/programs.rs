@@ -14,6 +14,8 @@ pub struct ProgramError {
     pub at: Duration,
     /// The error.
     pub error: Error,
+    /// Whether its text names a limit that the seed has drawn for this program, such as max.block.ms.
+    pub names_own_limit: bool,
 }
 
 /// An InitProducerId request without an epoch. It fences all earlier producers with its transactional.id.
@@ -50,6 +52,10 @@ pub struct Instance {
     pub inits: Vec<FirstInit>,
     /// The producer id and epoch in each of its requests for the next epoch.
     pub raised_from: Vec<(i64, i16)>,
+    /// Whether one of its settings may keep it from all progress.
+    pub is_extreme: bool,
+    /// When it has done something that makes a call fail, such as sending a record that is too large.
+    pub mistakes: Vec<Duration>,
     /// Its errors, in order.
     pub errors: Vec<ProgramError>,
 }

@@ -107,6 +107,9 @@ pub struct TransactionHistory {
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
     /// The EndTxn requests that commit, each with the client's machine and the time.
     pub commit_requests: Vec<(u32, Duration)>,
+    /// The attempts to reach a broker that have failed before a request was written, each with the client's machine and the time. They are
+    /// lookups of a name or of a coordinator, and attempts to connect.
+    pub failed_approaches: Vec<(u32, Duration)>,
     /// The requests above socket.request.max.bytes that had only one batch of at most the default batch.size, each with the client's machine
     /// and the time. No producer can make such a request smaller.
     pub oversized_batches: Vec<(u32, Duration)>,

@@ -52,11 +52,15 @@ impl Sockets {
     }
 
     pub(super) fn resolve(&self, host: &str, port: u16) -> Option<SocketAddr> {
-        Some((self.addresses.resolve(host)?, port).into())
+        let attempt = ConnectAttempt(self);
+        let address = self.addresses.resolve(host)?;
+        attempt.succeed();
+        Some((address, port).into())
     }
 
     pub(super) async fn connect(self: Arc<Self>, address: SocketAddr) -> io::Result<Box<dyn Socket>> {
         self.link.update_distance();
+        let attempt = ConnectAttempt(&self);
         let (broker, is_of_other_cluster) = match self.addresses.route(address.ip()) {
             Route::To(broker) => (broker, false),
             Route::OtherCluster(broker) => (broker, true),
@@ -65,6 +69,7 @@ impl Sockets {
         };
         let stream =
             self.sim.network.connect(self.machine, MachineId::Broker(broker), address.port()).await?;
+        attempt.succeed();
         let _uncharged = AccountGuard::to_nobody();
         let buffers = Arc::<Mutex<Buffers>>::default();
         let id = {
@@ -164,6 +169,23 @@ impl Sockets {
             }
         }
         Ok(())
+    }
+}
+
+/// An attempt to reach a broker. Unless it succeeds, it is noted as failed when it is dropped, because the client may give it up at any time.
+struct ConnectAttempt<'a>(&'a Sockets);
+
+impl ConnectAttempt<'_> {
+    fn succeed(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for ConnectAttempt<'_> {
+    fn drop(&mut self) {
+        if let Sockets { sim, machine: MachineId::Client(client), .. } = self.0 {
+            sim.history().transactions.failed_approaches.push((*client, sim.now()));
+        }
     }
 }
 

@@ -39,12 +39,20 @@ pub(super) fn sends_offsets_by_hand(sim: &Sim, plan: &ProgramPlan) -> bool {
 async fn run_session(program: &Arc<Program>, session: &mut TransactSession) -> Result<()> {
     let control = session.control();
     let is_stopped = || program.sim.history().transactions.stopped_until > program.sim.now();
+    // The transaction that was dropped during its commit. If that fails, the next call says so.
+    let mut committing: Option<Attempt<'_>> = None;
     while !program.is_stopping() && !is_stopped() {
-        let result = match program.poll(session.next()).await {
-            None => Ok(()),
-            Some(Ok(None)) => break,
-            Some(Ok(Some(batch))) => handle_batch(program, batch, &control).await,
-            Some(Err(error)) => Err(error),
+        let result = match (program.poll(session.next()).await, committing.take()) {
+            (None, _) => Ok(()),
+            (Some(Ok(None)), _) => break,
+            (Some(Ok(Some(batch))), _) => {
+                handle_batch(program, batch, &control).await.map(|open| committing = open)
+            }
+            (Some(Err(error)), Some(attempt)) if error.kind() == ErrorKind::Aborted => {
+                attempt.note_result(false);
+                Err(error)
+            }
+            (Some(Err(error)), _) => Err(error),
         };
         if let Err(error) = result {
             program.tolerate(error).await?;
@@ -53,11 +61,12 @@ async fn run_session(program: &Arc<Program>, session: &mut TransactSession) -> R
     Ok(())
 }
 
-async fn handle_batch(
-    program: &Arc<Program>,
+/// Returns the transaction if the program has dropped it while its commit continues.
+async fn handle_batch<'a>(
+    program: &'a Arc<Program>,
     mut batch: TransactBatch<'_>,
     control: &GroupControl,
-) -> Result<()> {
+) -> Result<Option<Attempt<'a>>> {
     let attempt = Attempt::begin(program);
     for record in batch.records() {
         let record = record?;
@@ -76,12 +85,12 @@ async fn handle_batch(
     if program.has("commits-in-a-batch") {
         drop(control.commit_async());
     }
-    if program.does("closes-from-other-task", 40) {
+    if program.makes_mistake("closes-from-other-task", 40) {
         control.close();
     }
     if program.does("handler-fails", 6) {
         attempt.note_result(false);
-        return Ok(());
+        return Ok(None);
     }
     attempt.note_positions(control);
     loop {
@@ -94,7 +103,7 @@ async fn handle_batch(
             }
             Some(Ok(_)) => {
                 attempt.note_result(true);
-                return Ok(());
+                return Ok(None);
             }
             Some(Err(error)) if error.kind() == ErrorKind::Aborted => {
                 attempt.note_result(false);
@@ -103,7 +112,7 @@ async fn handle_batch(
             Some(Err(error)) => program.tolerate(error).await?,
         }
         if program.is_stopping() || program.rng().one_in(2) {
-            return Ok(());
+            return Ok(Some(attempt));
         }
     }
 }

@@ -93,7 +93,7 @@ impl<'a> Attempt<'a> {
             program.sim.history().transactions.records.push(output);
             program.sim.history().sent.insert(id, Sent { at: program.sim.now(), ..Sent::default() });
             let mut record = Record::to(topic).maybe_key(key.as_ref()).value(&value);
-            if program.does("records-fail", 60) {
+            if program.makes_mistake("records-fail", 60) {
                 record.partition = Some(99);
             }
             let send = async {
@@ -123,10 +123,14 @@ impl<'a> Attempt<'a> {
     /// Returns the key and the value of a record. A few are too large for their topic, or lack the key that compaction needs.
     fn content(self, id: RecordId) -> (Option<String>, String) {
         let program = self.program;
-        let size =
-            if program.does("records-fail", 60) { OWN_BATCH_BYTES_MAX } else { program.rng().index(40) };
+        let size = if program.makes_mistake("records-fail", 60) {
+            OWN_BATCH_BYTES_MAX
+        } else {
+            program.rng().index(40)
+        };
         let needs_key = program.sim.plan.transactions.as_ref().is_some_and(TransactionPlan::is_compacted);
-        let has_key = if needs_key { !program.does("records-fail", 60) } else { program.rng().percent(60) };
+        let has_key =
+            if needs_key { !program.makes_mistake("records-fail", 60) } else { program.rng().percent(60) };
         (has_key.then(|| format!("key-{}", id.number % 23)), format!("{id}{}", "x".repeat(size)))
     }
 }

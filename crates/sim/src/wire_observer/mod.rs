@@ -16,8 +16,8 @@ use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, FetchRequest,
-    FetchResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse, ShareAcknowledgeRequest,
-    ShareFetchRequest,
+    FetchResponse, FindCoordinatorResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
+    ShareAcknowledgeRequest, ShareFetchRequest,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header};
 
@@ -53,6 +53,7 @@ enum PendingRequest {
     Init(PendingInit),
 
     Transaction(ApiKey),
+    FindCoordinator,
     Coordinator(Option<ConsumerId>, PendingGroupRequest),
 }
 
@@ -131,6 +132,7 @@ impl WireObserver {
                 }
                 Some(PendingRequest::Transaction(api))
             }
+            Some(ApiKey::FindCoordinator) => Some(PendingRequest::FindCoordinator),
             Some(api) => {
                 self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
@@ -172,6 +174,15 @@ impl WireObserver {
             PendingRequest::ShareFetch(asked) => {
                 if let Some(response) = decode(ApiKey::ShareFetch, version, frame) {
                     asked.note_response(&response, self.sim.now(), &mut history.share);
+                }
+            }
+            PendingRequest::FindCoordinator => {
+                if let Some(response) =
+                    decode::<FindCoordinatorResponse>(ApiKey::FindCoordinator, version, frame)
+                    && !(response.error_code.is_ok()
+                        && response.coordinators.iter().all(|of| of.error_code.is_ok()))
+                {
+                    history.transactions.failed_approaches.push((self.client, self.sim.now()));
                 }
             }
             PendingRequest::Init(asked) => asked.note_response(&mut history),

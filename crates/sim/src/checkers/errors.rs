@@ -1,4 +1,12 @@
-//! Checks that every error that a transactional program or a share consumer gets has a cause in the run's faults or settings.
+//! Checks the errors that programs get.
+//!
+//! Under faults, almost any call can fail for a good reason, and a checker that demands the cause of each error has to model all faults.
+//! So an error is only counted there if it is safe: it claims nothing false, and the program can go on. The other checkers make sure that
+//! the work resumes when the faults end. A fatal error, an error that claims something, and any error in a world without faults need a
+//! cause. `ErrorKind::Bug` has none.
+//!
+//! This module judges transactional programs and share consumers. `positions` applies the same rules to the other consumers, and
+//! `failures` requires a cause for each queued record that fails.
 
 use std::time::Duration;
 
@@ -8,8 +16,8 @@ use milena_protocol::{ApiKey, Decoder, Message};
 
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    Excuse, History, Instance, OFFSETS_TOPIC, ProgramError, SendOutcome, TRANSACTIONS_TOPIC,
-    TransactionHistory,
+    Excuse, Failure, History, Instance, OFFSETS_TOPIC, Outcome, ProgramError, SendOutcome, Step,
+    TRANSACTIONS_TOPIC, TransactionHistory,
 };
 
 /// A producer repeats its first InitProducerId only after this time (behaviour transactions_20).
@@ -43,15 +51,53 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         if fence.is_none() && instance.initialized_at.is_some() {
             verdict.judge(Check::Fencing, None, None);
         }
-        for found @ ProgramError { at, error } in
+        for found @ ProgramError { at, error, .. } in
             instance.errors.iter().filter(|error| !is_fence(error)).chain(fence)
         {
+            if history.has_faults && is_safe(&error.into()) {
+                verdict.judge(Check::SafeErrors, None, None);
+                continue;
+            }
             let violation = (!has_cause(history, instance, found))
-                .then(|| format!("unexplained error: {name} at {at:?}: {error}"));
+                .then(|| format!("unexplained error: {name} at {at:?}: {:?}: {error}", error.kind()));
             let excuse = violation.as_ref().and_then(|_| excuse(history, instance, found));
             verdict.judge(if is_fence(found) { Check::Fencing } else { Check::Errors }, excuse, violation);
         }
     }
+}
+
+/// Whether an error says no more than that a call has not succeeded, and leaves the client usable.
+pub(super) fn is_safe(failure: &Failure) -> bool {
+    let claims_nothing_false = match failure.kind {
+        ErrorKind::Unreachable
+        | ErrorKind::Timeout
+        | ErrorKind::BufferFull
+        | ErrorKind::RebalanceInProgress
+        | ErrorKind::CommitFailed => true,
+        // The program notes that its transaction is aborted, and `exactly_once` compares that with the log.
+        ErrorKind::Aborted => true,
+        // The client only passes on what a broker has said.
+        ErrorKind::Refused | ErrorKind::Fenced | ErrorKind::UnknownTopic => failure.code.is_some(),
+        // The others make a claim about the log, the settings, the broker's version or the program, or they admit a bug.
+        _ => false,
+    };
+    claims_nothing_false && !failure.is_fatal
+}
+
+/// Finds the errors with which a client has admitted a bug. No fault and no setting excuses them.
+pub(super) fn find_bugs(history: &History) -> Vec<String> {
+    let of_records = history.sent.values().filter_map(|sent| match &sent.outcome {
+        Some((_, Outcome::Failed(failure))) => Some(failure.clone()),
+        _ => None,
+    });
+    let of_consumers = history.consumers.events.iter().filter_map(|event| match &event.step {
+        Step::Failed(failure) | Step::CommitFailed(failure) => Some(failure.clone()),
+        _ => None,
+    });
+    let of_programs = history.instances.iter().flat_map(|of| &of.errors).map(|of| Failure::from(&of.error));
+    let bugs =
+        of_records.chain(of_consumers).chain(of_programs).filter(|failure| failure.kind == ErrorKind::Bug);
+    bugs.map(|failure| format!("a bug in the client: {}", failure.text)).collect()
 }
 
 fn is_fence(ProgramError { error, .. }: &ProgramError) -> bool {
@@ -61,20 +107,12 @@ fn is_fence(ProgramError { error, .. }: &ProgramError) -> bool {
 fn has_cause(
     history: &History,
     instance: &Instance,
-    found @ ProgramError { at, error }: &ProgramError,
+    found @ ProgramError { at, error, .. }: &ProgramError,
 ) -> bool {
     let mut injected = history.injected_into(instance.machine, instance.started_at, *at);
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => false,
         (_, Some(code)) if !code.is_retriable() && injected.any(|injected| injected.code == code) => true,
-        // As in Kafka, offsets meet a fatal error if their transaction times out between their verification and their write.
-        (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH)) if may_time_out_early(history, instance) => true,
-        // No coordinator can tell a late JoinGroup without a member id from that of a newer instance.
-        (_, Some(ErrorCode::FENCED_INSTANCE_ID))
-            if history.group.unanswered_joins.get(&instance.machine) > Some(&0) =>
-        {
-            true
-        }
         _ if is_fence(found) => was_replaced(history, instance, *at),
         (_, Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)) => true,
         // The consumer fetches ahead, so the program may get this error several transactions later.
@@ -85,14 +123,22 @@ fn has_cause(
         (ErrorKind::Config | ErrorKind::NotAuthorized, _) => false,
         // The simulated programs never make a call in the wrong state, so such an error would be a bug in the client.
         (ErrorKind::Refused, None) => false,
-        _ => !error.is_fatal(),
+        _ if error.is_fatal() => false,
+        _ if found.names_own_limit => true,
+        (kind, _) => {
+            let since = last_sound_at(history, instance, *at);
+            let follows_mistake = instance.mistakes.iter().any(|made_at| (since..=*at).contains(made_at));
+            let may_follow_rebalance =
+                matches!(kind, ErrorKind::Aborted | ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress);
+            follows_mistake || (may_follow_rebalance && history.group.has_assigned_since(since))
+        }
     }
 }
 
 fn excuse(
     history: &History,
     own: &Instance,
-    found @ ProgramError { at, error }: &ProgramError,
+    found @ ProgramError { at, error, .. }: &ProgramError,
 ) -> Option<Excuse> {
     // As in Kafka, a coordinator keeps the previous epoch only in memory. Without it, the coordinator cannot tell a repeated request or a
     // transaction that has timed out from a replaced producer.
@@ -115,10 +161,17 @@ fn excuse(
         {
             Some(Excuse::InjectedError)
         }
+        (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.group.has_unanswered_join(own.machine) => {
+            Some(Excuse::LateJoin)
+        }
+        (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH)) if may_time_out_early(history, own) => {
+            Some(Excuse::ClockJump)
+        }
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }
+        _ if own.is_extreme && is_safe(&error.into()) => Some(Excuse::ExtremeSetting),
         _ if !is_fence(found) => None,
         // FindCoordinator has no epoch, so a client cannot tell that the answer to its lookup is outdated.
         _ if is_from_former_coordinator => Some(Excuse::FormerCoordinator),
@@ -147,16 +200,22 @@ fn may_time_out_early(history: &History, instance: &Instance) -> bool {
     history.cluster.clock_skew_max >= instance.transaction_timeout.unwrap_or(TRANSACTION_TIMEOUT)
 }
 
-/// Whether the program's last commit before `at` has needed a second EndTxn. Its refusal ends the producer (behaviour
+/// Whether the program's last commit before `at` has needed a second attempt. Its refusal ends the producer (behaviour
 /// transaction_errors_11).
+///
+/// The first attempt need not appear on the wire. If the coordinator's host is dead, the EndTxn waits for a connection that never comes.
 fn has_repeated_commit(history: &History, own: &Instance, at: Duration) -> bool {
-    let TransactionHistory { attempts, commit_requests, .. } = &history.transactions;
+    let TransactionHistory { attempts, commit_requests, failed_approaches, .. } = &history.transactions;
     let own_attempts = attempts.iter().filter(|attempt| history.instances[attempt.instance].name == own.name);
     let calls = own_attempts.filter_map(|attempt| attempt.commit_called_at);
     let Some(called_at) = calls.filter(|called_at| *called_at <= at).max() else { return false };
     let is_of_commit =
         |(machine, sent_at): &&(u32, Duration)| *machine == own.machine && (called_at..=at).contains(sent_at);
-    commit_requests.iter().filter(is_of_commit).count() > 1
+    let mut disconnects = history.disconnects.get(&own.machine).into_iter().flatten();
+    let has_unwritten_attempt = failed_approaches.iter().any(|failed| is_of_commit(&failed))
+        || disconnects.any(|closed_at| (called_at..=at).contains(closed_at));
+    let written = commit_requests.iter().filter(is_of_commit).count();
+    written > 1 || (written == 1 && has_unwritten_attempt)
 }
 
 /// Whether another request or the coordinator itself has really taken the epoch from a producer.
