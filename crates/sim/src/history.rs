@@ -110,6 +110,8 @@ pub struct InjectedError {
     pub api: ApiKey,
     /// The error.
     pub code: ErrorCode,
+    /// Whether Kafka really sends it there, and a client must recover from it by itself. It is then no cause of a program's error.
+    pub is_recoverable: bool,
 }
 
 /// Identifies a record.

@@ -116,10 +116,11 @@ impl Plan {
     /// Creates a random cluster with clients.
     pub fn random(choices: SeedChoices) -> Self {
         use Workload::{Consumers, Group, ShareGroup, Transactions};
-        let workload = choices.pick(
-            "workload",
-            &[Consumers, Consumers, Consumers, Group, Group, Transactions, Transactions, ShareGroup],
-        );
+        let workloads: &[_] = match choices.world() {
+            WorldKind::LoadingCoordinator => &[Group, Group, Transactions, Transactions, ShareGroup],
+            _ => &[Consumers, Consumers, Consumers, Group, Group, Transactions, Transactions, ShareGroup],
+        };
+        let workload = choices.pick("workload", workloads);
         let mut plan = Self::with_consumers(choices, workload);
         match workload {
             Consumers => {}
@@ -127,10 +128,17 @@ impl Plan {
             Transactions => plan.add_transactions(),
             ShareGroup => plan.add_share_group(),
         }
-        if plan.choices.world() == WorldKind::Failover {
+        plan.faults_for = match plan.choices.world() {
             // Long enough to tell a quick recovery from one that waits for the host to return.
-            plan.faults_for = secs(22);
-        }
+            WorldKind::Failover => secs(22),
+            // Long enough for a group to form, to replace a member or a coordinator twice, and to work in between.
+            WorldKind::ZombieMember
+            | WorldKind::ZombieProducer
+            | WorldKind::FormerLeader
+            | WorldKind::LoadingCoordinator => secs(20),
+            WorldKind::LostEndTxn | WorldKind::FirstErrors => secs(12),
+            _ => plan.faults_for,
+        };
         if plan.faults.contains(&FaultKind::AllReplaced) {
             plan.spare_ids = SPARE_IDS;
         }

@@ -173,6 +173,7 @@ struct Run {
 impl Run {
     async fn play(&mut self) -> Checks {
         let sim = self.sim.clone();
+        sim.visit(&format!("world: {:?}", sim.plan.choices.world()));
         self.start_cluster().await;
         let checks: Checks = match sim.plan.choices.world() {
             WorldKind::UncleanElection => {

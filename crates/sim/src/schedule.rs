@@ -1,7 +1,7 @@
 //! Injects the faults of a run, and heals them.
 //!
 //! Each [`FaultKind`] has its own task and its own random numbers. So its faults come at the same times, whichever other kinds are on.
-//! Only two kinds depend on what the clients and brokers do, because they wait for a [`Trigger`].
+//! Only two kinds and the small worlds depend on what the clients and brokers do, because they wait for a [`Trigger`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,6 +108,12 @@ impl Schedule {
             FaultKind::DeadHost if sim.plan.choices.world() == WorldKind::Failover => {
                 return self.unplug_one_host().await;
             }
+            FaultKind::Isolation if sim.plan.choices.world() == WorldKind::FormerLeader => {
+                return self.depose_leaders().await;
+            }
+            FaultKind::SlowDisk if sim.plan.choices.world() == WorldKind::LoadingCoordinator => {
+                return coordinator_faults::slow_down_loading(&sim, self.rng, until).await;
+            }
             FaultKind::AtRequests if sim.plan.workload == Workload::Transactions => {
                 return broker_faults::inject(&sim, self.rng, until).await;
             }
@@ -146,7 +152,8 @@ impl Schedule {
             let trigger =
                 self.rng.pick(&[Trigger::Append, Trigger::Commit, Trigger::Election, Trigger::Seek]);
             let Ok((_, broker)) =
-                timeout_at(until.min(Instant::now() + secs(2)), sim.next_trigger(&[trigger])).await
+                timeout_at(until.min(Instant::now() + secs(2)), sim.next_trigger(|next| next == trigger))
+                    .await
             else {
                 continue;
             };
@@ -175,6 +182,21 @@ impl Schedule {
         let broker = victim(&self.sim, &mut self.rng);
         self.sim.history().failed_over_at = Some(self.sim.now() + self.sim.plan.session_timeout);
         Fault::Unplug { broker }.inject(self.sim, self.until.saturating_duration_since(Instant::now())).await;
+    }
+
+    /// Keeps one leader or coordinator after the other from noticing its successor, just after an append. Its clients still reach it.
+    async fn depose_leaders(mut self) {
+        let (sim, until) = (Arc::clone(&self.sim), self.until);
+        loop {
+            sleep_until(until.min(Instant::now() + self.rng.time(ms(500), secs(3)))).await;
+            let append = sim.next_trigger(|trigger| trigger == Trigger::Append);
+            let Ok((_, broker)) = timeout_at(until, append).await else { return };
+            let isolation = Fault::Isolate { broker };
+            let fault =
+                self.rng.pick(&[isolation, isolation, Fault::CutOff { broker }, Fault::Pause { broker }]);
+            let lasts = sim.plan.session_timeout + self.rng.time(ms(500), secs(6));
+            fault.inject(Arc::clone(&sim), lasts.min(until.saturating_duration_since(Instant::now()))).await;
+        }
     }
 
     fn duration(&self, rng: &mut SimRng) -> Duration {

@@ -48,8 +48,8 @@ pub enum Phase {
 /// An event that a fault can wait for. A random time would rarely hit the few milliseconds after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trigger {
-    /// A client has sent this request. Fetch is not reported, and Produce only in a transaction.
-    Request(ApiKey),
+    /// The client on this machine has sent this request. Fetch is not reported, and Produce only in a transaction.
+    Request(u32, ApiKey),
     /// A leader has appended a batch.
     Append,
     /// A leader has advanced its high watermark, and is about to acknowledge records.
@@ -132,16 +132,25 @@ impl Sim {
         let _no_fault_waits = self.triggers.send((trigger, broker));
     }
 
-    /// Waits for one of these events. Returns it, and its broker.
-    pub async fn next_trigger(&self, wanted: &[Trigger]) -> (Trigger, i32) {
+    /// Waits for an event that `is_wanted` accepts. Returns it, and its broker.
+    pub async fn next_trigger(&self, is_wanted: impl Fn(Trigger) -> bool) -> (Trigger, i32) {
         let mut triggers = self.triggers.subscribe();
         loop {
             if let Ok((trigger, broker)) = triggers.recv().await
-                && wanted.contains(&trigger)
+                && is_wanted(trigger)
             {
                 return (trigger, broker);
             }
         }
+    }
+
+    /// Waits for a request with one of these APIs, from the machine `from` or from any. Returns it, and its broker.
+    pub async fn next_request(&self, from: Option<u32>, apis: &[ApiKey]) -> (Trigger, i32) {
+        let is_wanted = |client, api| apis.contains(&api) && from.is_none_or(|from| from == client);
+        self.next_trigger(
+            |trigger| matches!(trigger, Trigger::Request(client, api) if is_wanted(client, api)),
+        )
+        .await
     }
 
     /// Notes that the run has reached a rare case.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use milena::{Error, ErrorKind, Result};
+use milena_protocol::ApiKey;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -19,6 +20,7 @@ use crate::plan::{ProgramPlan, ms, producers, secs};
 use crate::process::Process;
 use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
+use crate::worlds::WorldKind;
 
 /// How much later than its deadline a call may end. Timers have a resolution of one millisecond.
 const DEADLINE_TOLERANCE: Duration = ms(20);
@@ -46,6 +48,15 @@ const FAULTS: [(&str, ProcessFault); 6] = [
     ("program-cut-off", ProcessFault::CutOff),
     ("program-zombie", ProcessFault::Zombie),
     ("program-runs-twice", ProcessFault::SecondInstance),
+];
+
+/// The requests between the start of a transaction and its result.
+const TRANSACTION_REQUESTS: [ApiKey; 5] = [
+    ApiKey::AddPartitionsToTxn,
+    ApiKey::Produce,
+    ApiKey::AddOffsetsToTxn,
+    ApiKey::TxnOffsetCommit,
+    ApiKey::EndTxn,
 ];
 
 /// One start of a program. Its tasks and the supervisor share it.
@@ -287,11 +298,18 @@ async fn disturb(running: &Running, machine: u32, rng: &mut SimRng, until: Insta
     let sim = &program.sim;
     let is_on = |(name, _): &(&str, _)| sim.plan.has_faults && program.has(name);
     let faults: Vec<_> = FAULTS.into_iter().filter(is_on).map(|(_, fault)| fault).collect();
+    let aims_at_zombies = sim.plan.choices.world() == WorldKind::ZombieProducer;
     loop {
-        let longest = secs(rng.pick(&[1, 6, 20]));
+        let longest = secs(if aims_at_zombies { 3 } else { rng.pick(&[1, 6, 20]) });
         let at = until.min(Instant::now() + rng.time(ms(1), longest));
         if timeout_at(at, process.ended()).await.is_ok() {
             return None;
+        }
+        if aims_at_zombies {
+            // Strike in the middle of a transaction, so that the zombie sends its next request when it wakes up.
+            let apis: Vec<_> = TRANSACTION_REQUESTS.into_iter().filter(|_| rng.percent(60)).collect();
+            let _any_moment =
+                timeout_at(until.min(at + secs(4)), sim.next_request(Some(machine), &apis)).await;
         }
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {

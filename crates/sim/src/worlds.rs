@@ -14,6 +14,18 @@ pub enum WorldKind {
     Destructive,
     /// One host dies. This is the only world in which a quick recovery is required.
     Failover,
+    /// A member is frozen, stalled or cut off until its group has replaced it, and then wakes up.
+    ZombieMember,
+    /// A transactional program freezes in the middle of a transaction, and wakes up when its successor or its group has gone on.
+    ZombieProducer,
+    /// EndTxn or its response is lost or late, so the producer does not know how its transaction has ended.
+    LostEndTxn,
+    /// A leader or a coordinator is replaced, does not notice it, and still answers its clients.
+    FormerLeader,
+    /// A coordinator fails, and its successor needs seconds to load its log.
+    LoadingCoordinator,
+    /// The first requests of each process get the error codes that Kafka really sends for their API.
+    FirstErrors,
     /// A script makes one unclean election lose records that a consumer has read.
     UncleanElection,
     /// A script deletes a topic once, and creates it again.
@@ -41,12 +53,107 @@ impl SmallWorld {
 const CLUSTER: &[&str] = &["partitions", "session-timeout", "disk-delay"];
 const STANDALONE: &[&str] = &["producer-0", "consumer-0"];
 
+const GROUP: &[&str] = &[
+    "member",
+    "protocols",
+    "assignor",
+    "group-partitions",
+    "coordinator/",
+    "processor",
+    "transactional-input",
+];
+const TRANSACTIONS: &[&str] = &[
+    "transactions/",
+    "first-epoch",
+    "writer",
+    "processor",
+    "static-processors",
+    "protocols",
+    "assignor",
+    "handler-fails",
+    "deliveries-in-second-task",
+    "program-drops-futures",
+];
+const SHARE_GROUP: &[&str] = &["worker", "mailers/", "releases", "rejects"];
+/// Any workload, with the usage patterns that make a consumer look up offsets and rebalance.
+const ANY_WORKLOAD: &[&[&str]] = &[
+    &["workload", "habits", "seeks", "stops", "program-stops"],
+    CLUSTER,
+    STANDALONE,
+    GROUP,
+    TRANSACTIONS,
+    SHARE_GROUP,
+];
+
 const SMALL_WORLDS: &[SmallWorld] = &[
     SmallWorld {
         kind: WorldKind::Failover,
         percent: 5,
         fixed: &["faults", "fault/dead-host"],
         drawn: &[CLUSTER, STANDALONE],
+    },
+    SmallWorld {
+        kind: WorldKind::ZombieMember,
+        percent: 5,
+        fixed: &[
+            "faults",
+            "workload=group",
+            "members=2",
+            "habits",
+            "slow-handlers",
+            "frozen-consumers",
+            "stalled-handlers",
+            "cut-off-consumers",
+            "member-0/session.timeout.ms=3000",
+            "member-0/max.poll.interval.ms=3000",
+            "coordinator/group.consumer.session.timeout.ms=3000",
+        ],
+        drawn: &[CLUSTER, GROUP, &["kept-records", "dropped-futures"]],
+    },
+    SmallWorld {
+        kind: WorldKind::ZombieProducer,
+        percent: 4,
+        fixed: &[
+            "faults",
+            "workload=transactions",
+            "processors=2",
+            "program-zombie",
+            "program-freezes",
+            "processor-0/session.timeout.ms=3000",
+            "processor-1/session.timeout.ms=3000",
+            "coordinator/group.consumer.session.timeout.ms=3000",
+        ],
+        drawn: &[CLUSTER, TRANSACTIONS, &["program-cut-off"]],
+    },
+    SmallWorld {
+        kind: WorldKind::LostEndTxn,
+        percent: 4,
+        fixed: &[
+            "faults",
+            "workload=transactions",
+            "writers=1",
+            "wire/lost-responses",
+            "wire/unknown-results",
+        ],
+        drawn: &[CLUSTER, TRANSACTIONS, &["wire/late-", "wire/lost-requests", "fault/at-requests"]],
+    },
+    SmallWorld {
+        kind: WorldKind::FormerLeader,
+        percent: 5,
+        fixed: &["faults", "fault/isolation"],
+        drawn: ANY_WORKLOAD,
+    },
+    SmallWorld {
+        kind: WorldKind::LoadingCoordinator,
+        percent: 4,
+        fixed: &["faults", "fault/slow-disk"],
+        drawn: ANY_WORKLOAD,
+    },
+    SmallWorld {
+        kind: WorldKind::FirstErrors,
+        percent: 6,
+        fixed: &["faults", "wire/first-errors"],
+        drawn: ANY_WORKLOAD,
     },
     SmallWorld {
         kind: WorldKind::UncleanElection,

@@ -112,7 +112,11 @@ fn has_cause(
     let mut injected = history.injected_into(instance.machine, instance.started_at, *at);
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => false,
-        (_, Some(code)) if !code.is_retriable() && injected.any(|injected| injected.code == code) => true,
+        (_, Some(code))
+            if !code.is_retriable() && injected.any(|of| of.code == code && !of.is_recoverable) =>
+        {
+            true
+        }
         _ if is_fence(found) => was_replaced(history, instance, *at),
         (_, Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)) => true,
         // The consumer fetches ahead, so the program may get this error several transactions later.
@@ -154,9 +158,10 @@ fn excuse(
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => None,
         _ if injected.any(|of| {
-            !of.code.is_retriable()
+            let is_confusing = !of.code.is_retriable()
                 || of.api == ApiKey::InitProducerId
-                || of.code == ErrorCode::CORRUPT_MESSAGE
+                || of.code == ErrorCode::CORRUPT_MESSAGE;
+            is_confusing && !of.is_recoverable
         }) =>
         {
             Some(Excuse::InjectedError)

@@ -329,12 +329,15 @@ impl<'a> Track<'a> {
             _ => false,
         };
         is_expected
-            || history.injected_into(consumer.machine, Duration::ZERO, event.at).any(|injected| {
-                code == Some(injected.code)
-                    || injected.code == ErrorCode::GROUP_ID_NOT_FOUND
-                        && code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
-                    || injected.code == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
-            })
+            || history
+                .injected_into(consumer.machine, Duration::ZERO, event.at)
+                .filter(|injected| !injected.is_recoverable)
+                .any(|injected| {
+                    code == Some(injected.code)
+                        || injected.code == ErrorCode::GROUP_ID_NOT_FOUND
+                            && code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
+                        || injected.code == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
+                })
             || code.is_some_and(|code| history.consumers.expected_errors.contains(&code))
     }
 

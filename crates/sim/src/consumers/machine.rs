@@ -11,6 +11,7 @@ use super::reading::Order;
 use super::settling::unsettled_partitions;
 use super::{member, standalone};
 use crate::faults::blocked;
+use crate::groups::coordinator_faults::REQUESTS;
 use crate::history::{EventId, Step};
 use crate::network::MachineId;
 use crate::note;
@@ -18,6 +19,7 @@ use crate::plan::{ConsumerPlan, UsagePattern, ms, secs};
 use crate::process::Process;
 use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
+use crate::worlds::WorldKind;
 
 /// The disturbances that the machine applies to its program at random times.
 const DISTURBANCES: [UsagePattern; 9] = [
@@ -79,7 +81,13 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
         }
         sim.history().consumers.changing_machines -= 1;
         if extreme.is_none() {
-            running.disturb().await;
+            match sim.plan.choices.world() {
+                WorldKind::ZombieMember if machine == sim.plan.consumer_ids().start => {
+                    running.act_as_zombie().await;
+                }
+                WorldKind::ZombieMember => {}
+                _ => running.disturb().await,
+            }
             if closes_last && running.close_when_stable().await {
                 closes_last = false;
                 sim.history().consumers.changing_machines -= 1;
@@ -139,27 +147,55 @@ impl Running {
                 return;
             }
             let longest = secs(self.rng.pick(&[1, 12]));
-            let (usage_pattern, lasts) = (
-                self.rng.pick(&usage),
-                self.rng.time(ms(1), longest).min(self.until.saturating_sub(sim.now())),
-            );
-            note!(sim.trace, "fault: c{} {usage_pattern:?} for {lasts:?}", self.program.machine);
-            match usage_pattern {
-                UsagePattern::Stalls => self.program.pending_faults.lock().stall = Some(lasts),
-                UsagePattern::Fails => self.program.pending_faults.lock().fails = true,
-                UsagePattern::Stops => self.order(Order::Stop),
-                UsagePattern::IsCancelled => self.cancel(),
-                UsagePattern::Resubscribes => self.order(Order::Resubscribe),
-                UsagePattern::LooksUp => self.order(Order::LookUp),
-                UsagePattern::Freezes => self.freeze(lasts).await,
-                UsagePattern::IsCutOff => {
-                    let own = MachineId::Client(self.program.machine);
-                    let brokers = sim.hosts.iter().map(|host| MachineId::Broker(host.id));
-                    blocked(&sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
-                        .await;
-                }
-                _ => self.process.crash(),
+            let (usage_pattern, lasts) = (self.rng.pick(&usage), self.rng.time(ms(1), longest));
+            self.apply(usage_pattern, lasts).await;
+        }
+    }
+
+    /// Keeps the member away for longer than its session and its poll interval, again and again. Most absences begin just after one of its
+    /// requests, so that the response is outdated when the member reads it.
+    async fn act_as_zombie(&mut self) {
+        let sim = Arc::clone(&self.program.sim);
+        loop {
+            let pause = self.rng.time(secs(1), secs(5));
+            if !self.runs_for(pause).await {
+                return;
             }
+            let apis: Vec<_> = REQUESTS.into_iter().filter(|_| self.rng.one_in(2)).collect();
+            let _any_moment = timeout(secs(2), sim.next_request(Some(self.program.machine), &apis)).await;
+            if sim.now() >= self.until {
+                return;
+            }
+            let absence = self.rng.pick(&[
+                UsagePattern::Freezes,
+                UsagePattern::Freezes,
+                UsagePattern::Stalls,
+                UsagePattern::IsCutOff,
+            ]);
+            let lasts = self.rng.time(secs(3), secs(8));
+            self.apply(absence, lasts).await;
+        }
+    }
+
+    async fn apply(&mut self, usage_pattern: UsagePattern, lasts: Duration) {
+        let sim = Arc::clone(&self.program.sim);
+        let lasts = lasts.min(self.until.saturating_sub(sim.now()));
+        note!(sim.trace, "fault: c{} {usage_pattern:?} for {lasts:?}", self.program.machine);
+        match usage_pattern {
+            UsagePattern::Stalls => self.program.pending_faults.lock().stall = Some(lasts),
+            UsagePattern::Fails => self.program.pending_faults.lock().fails = true,
+            UsagePattern::Stops => self.order(Order::Stop),
+            UsagePattern::IsCancelled => self.cancel(),
+            UsagePattern::Resubscribes => self.order(Order::Resubscribe),
+            UsagePattern::LooksUp => self.order(Order::LookUp),
+            UsagePattern::Freezes => self.freeze(lasts).await,
+            UsagePattern::IsCutOff => {
+                let own = MachineId::Client(self.program.machine);
+                let brokers = sim.hosts.iter().map(|host| MachineId::Broker(host.id));
+                blocked(&sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
+                    .await;
+            }
+            _ => self.process.crash(),
         }
     }
 

@@ -7,12 +7,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::faults::Fault;
-use crate::history::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
+use crate::history::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::operator::replicas;
 use crate::plan::{TOPIC, Workload, ms, secs};
 use crate::rng::SimRng;
 use crate::sim::{Sim, Trigger};
 
-const REQUESTS: [ApiKey; 7] = [
+/// The requests of a member.
+pub(crate) const REQUESTS: [ApiKey; 7] = [
     ApiKey::JoinGroup,
     ApiKey::SyncGroup,
     ApiKey::Heartbeat,
@@ -43,7 +45,7 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
         let moment = async {
             match former.take() {
                 Some(former) => ("loading", next_coordinator(sim, topic, former).await),
-                None => (api.name(), sim.next_trigger(&[Trigger::Request(api)]).await.1),
+                None => (api.name(), sim.next_request(None, &[api]).await.1),
             }
         };
         let Ok((state, broker)) = timeout_at(until.min(Instant::now() + secs(3)), moment).await else {
@@ -67,6 +69,44 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
         former = rng.one_in(4).then_some(broker);
         if former.is_none() {
             sleep(lasts + rng.time(ms(0), secs(2))).await;
+        }
+    }
+    while active_faults.join_next().await.is_some() {}
+}
+
+/// Replaces one coordinator after the other until `until`, while slow disks keep each successor loading for up to two seconds.
+pub(crate) async fn slow_down_loading(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
+    let topics: &[_] = match sim.plan.workload {
+        Workload::Consumers | Workload::Group => &[OFFSETS_TOPIC],
+        Workload::Transactions => &[OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TRANSACTIONS_TOPIC],
+        Workload::ShareGroup => &[OFFSETS_TOPIC, SHARE_STATE_TOPIC, SHARE_STATE_TOPIC],
+    };
+    let mut active_faults = JoinSet::new();
+    // Each fault follows a write, so that the coordinator is often in the middle of something.
+    while let Ok(()) = timeout_at(until, async {
+        sleep(rng.time(ms(500), secs(3))).await;
+        sim.next_trigger(|trigger| trigger == Trigger::Append).await;
+    })
+    .await
+    {
+        let topic = rng.pick(topics);
+        let Some(broker) = first_leader(sim, topic) else { continue };
+        let fault =
+            rng.pick(&[None, Some(Fault::Leave { broker }), Some(Fault::Kill { broker, is_abrupt: true })]);
+        let own = Arc::clone(sim);
+        active_faults.spawn(async move {
+            match fault {
+                Some(fault) => fault.inject(own, secs(3)).await,
+                None => replicas::demote(&own, broker).await,
+            }
+        });
+        let election =
+            timeout_at(Instant::now() + sim.plan.session_timeout * 2, next_coordinator(sim, topic, broker));
+        if let Some(successor) = election.await.ok().and_then(|id| sim.host(id)) {
+            sim.visit("cluster: a coordinator has loaded slowly");
+            successor.slow_disk(secs(2));
+            sleep(secs(2)).await;
+            successor.slow_disk(sim.plan.disk);
         }
     }
     while active_faults.join_next().await.is_some() {}

@@ -37,12 +37,10 @@ const REQUESTS: [(ApiKey, u64); 6] = [
 pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
     let mut active_faults = JoinSet::new();
     loop {
-        let apis: Vec<_> = REQUESTS
-            .iter()
-            .filter(|(_, percent)| rng.percent(*percent))
-            .map(|(api, _)| Trigger::Request(*api))
-            .collect();
-        let Ok((Trigger::Request(api), asked)) = timeout_at(until, sim.next_trigger(&apis)).await else {
+        let apis: Vec<_> =
+            REQUESTS.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(api, _)| *api).collect();
+        let Ok((Trigger::Request(_, api), asked)) = timeout_at(until, sim.next_request(None, &apis)).await
+        else {
             break;
         };
         let lasts = rng.time(ms(10), sim.plan.session_timeout * 2);

@@ -79,10 +79,13 @@ impl WireObserver {
         let Ok(head) = decode_request_head(&mut decoder) else { return };
         let version = head.api_version;
         let consumer = head.client_id.as_deref().and_then(ConsumerId::parse);
+        if let Some(api) = head.api().filter(|api| !matches!(api, ApiKey::Fetch | ApiKey::Produce)) {
+            self.sim.trigger(Trigger::Request(self.client, api), self.broker(connection));
+        }
         let asked = match head.api() {
             Some(ApiKey::Produce) => ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
                 if request.transactional_id.is_some() {
-                    self.sim.trigger(Trigger::Request(ApiKey::Produce), self.broker(connection));
+                    self.sim.trigger(Trigger::Request(self.client, ApiKey::Produce), self.broker(connection));
                     self.note_oversized_batch(&request, frame.len() - 4);
                 }
                 let history = &mut self.sim.history();
@@ -96,9 +99,8 @@ impl WireObserver {
             Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version).ok().map(|request| {
                 PendingRequest::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
             }),
-            Some(api @ ApiKey::ShareFetch) => {
+            Some(ApiKey::ShareFetch) => {
                 let broker = self.broker(connection);
-                self.sim.trigger(Trigger::Request(api), broker);
                 let request = ShareFetchRequest::decode(&mut decoder, version).ok();
                 request.map(|request| {
                     PendingRequest::ShareFetch(PendingShareFetch::new(
@@ -109,22 +111,19 @@ impl WireObserver {
                     ))
                 })
             }
-            Some(api @ ApiKey::ShareAcknowledge) => {
-                self.sim.trigger(Trigger::Request(api), self.broker(connection));
+            Some(ApiKey::ShareAcknowledge) => {
                 if let Ok(request) = ShareAcknowledgeRequest::decode(&mut decoder, version) {
                     acquired::note_acknowledge(&self.sim, self.client, &request);
                 }
                 None
             }
-            Some(api @ ApiKey::InitProducerId) => {
-                self.sim.trigger(Trigger::Request(api), self.broker(connection));
+            Some(ApiKey::InitProducerId) => {
                 let request = InitProducerIdRequest::decode(&mut decoder, version).ok();
                 request
                     .and_then(|request| PendingInit::new(&self.sim, head.client_id.as_deref(), &request))
                     .map(PendingRequest::Init)
             }
             Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
-                self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 if api == ApiKey::EndTxn
                     && EndTxnRequest::decode(&mut decoder, version).is_ok_and(|end| end.committed)
                 {
@@ -134,7 +133,6 @@ impl WireObserver {
             }
             Some(ApiKey::FindCoordinator) => Some(PendingRequest::FindCoordinator),
             Some(api) => {
-                self.sim.trigger(Trigger::Request(api), self.broker(connection));
                 let history = &mut self.sim.history();
                 let wire_observer = GroupObserver { sim: &self.sim, client: self.client, consumer, history };
                 wire_observer

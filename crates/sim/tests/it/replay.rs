@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use milena_sim::choices::Forced;
 use milena_sim::plan::FaultKind;
 use milena_sim::trace::TraceMode;
+use milena_sim::worlds::WorldKind;
 use milena_sim::{Options, Report, run};
 
 const WORKLOADS: [&str; 4] =
@@ -65,6 +66,13 @@ fn seed_determines_the_history() {
 fn each_kind_of_fault_passes() {
     for (seed, kind) in (0..).zip(FaultKind::all()) {
         passes(seed, &["faults", &kind.name()], &["*"]);
+    }
+}
+
+#[test]
+fn each_kind_of_world_passes() {
+    for (seed, world) in (0..).zip(WorldKind::all()) {
+        passes(seed, &[&format!("world={world:?}")], &[]);
     }
 }
 

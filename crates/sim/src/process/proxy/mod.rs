@@ -2,10 +2,11 @@
 
 mod errors;
 mod other_cluster;
+mod real_errors;
 mod stale_metadata;
 mod versions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
@@ -14,11 +15,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_broker::simulation::error_response;
 use milena_protocol::messages::ApiVersionsRequest;
-use milena_protocol::{ApiKey, Decoder, decode_request_head, encode_request};
+use milena_protocol::{ApiKey, Decoder, ErrorCode, decode_request_head, encode_request};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use self::errors::{Codes, PassedWork};
+use self::real_errors::RequestKind;
 use self::stale_metadata::{Question, StaleMetadata};
 use self::versions::OlderVersions;
 use crate::choices::spread;
@@ -27,6 +29,7 @@ use crate::note;
 use crate::plan::Plan;
 use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
+use crate::worlds::WorldKind;
 
 /// The longest delay of a request or a response, in milliseconds.
 const MAX_DELAY_MS: i64 = 12_000;
@@ -36,6 +39,11 @@ const MAX_DELAY_MS: i64 = 12_000;
 enum Fault {
     /// The broker does not get it, and the response has an error.
     Refused(Codes),
+    /// The same, with a code that Kafka really sends for this API.
+    RealError {
+        code: ErrorCode,
+        is_recoverable: bool,
+    },
     /// The broker handles it, but the response has an error that leaves the result open.
     UnknownResult,
     /// The request is delayed, and so are the later requests on its connection. It arrives even if the client has closed the connection.
@@ -60,6 +68,9 @@ const FAULTS: [(&str, Fault); 8] = [
 
 /// Loses the JoinGroup requests of a process that has already been in the group.
 const LOST_JOINS: &str = "wire/lost-joins";
+
+/// Refuses the first requests of each API with the codes of [`real_errors`].
+const FIRST_ERRORS: &str = "wire/first-errors";
 
 /// Closes a connection at a large response.
 const RESPONSE_LIMIT: &str = "wire/response-limit";
@@ -98,6 +109,8 @@ pub(super) struct Proxy {
     passed: Mutex<PassedWork>,
     /// Whether the process can miss a rebalance while its heartbeats arrive.
     loses_joins: bool,
+    /// With [`FIRST_ERRORS`]: the kinds of which a request has passed.
+    passed_kinds: Option<Mutex<BTreeSet<RequestKind>>>,
     stale_metadata: Option<Mutex<StaleMetadata>>,
 }
 
@@ -117,6 +130,7 @@ impl Proxy {
             shares: Mutex::default(),
             passed: Mutex::default(),
             loses_joins: sim.plan.has_faults && choices.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
+            passed_kinds: choices.has(FIRST_ERRORS, 0).then(Mutex::default),
             stale_metadata: (sim.plan.has_faults && choices.has(STALE_METADATA, 8)).then(Mutex::default),
         })
     }
@@ -126,13 +140,28 @@ impl Proxy {
     }
 
     /// Chooses the fault for a request, if any. Most APIs get no fault, so that the client gets far enough to use the other ones.
-    fn fault_for(&self, api: ApiKey) -> Option<(&'static str, Fault)> {
+    fn fault_for(&self, kind: RequestKind) -> Option<(&'static str, Fault)> {
+        let api = kind.api;
         if self.loses_joins && api == ApiKey::JoinGroup && self.is_active() && self.has_assignment() {
             return self.rng.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));
         }
+        if let Some(passed_kinds) = self.passed_kinds.as_ref().filter(|_| self.is_active()) {
+            let (mut passed_kinds, mut rng) = (passed_kinds.lock(), self.rng.lock());
+            if !passed_kinds.contains(&kind)
+                && rng.percent(40)
+                && let Some((code, is_recoverable)) = real_errors::draw(kind, &mut rng)
+            {
+                return Some((FIRST_ERRORS, Fault::RealError { code, is_recoverable }));
+            }
+            passed_kinds.insert(kind);
+        }
+        let choices = &self.sim.plan.choices;
         self.faults.iter().copied().find(|(name, _)| {
-            let draw =
-                || self.sim.plan.choices.rng(&format!("{name}/{api:?}")).pick(&[0, 0, 0, 0, 3, 10, 10, 40]);
+            let draw = || match choices.world() {
+                WorldKind::LostEndTxn if api == ApiKey::EndTxn => 25,
+                WorldKind::LostEndTxn => 0,
+                _ => choices.rng(&format!("{name}/{api:?}")).pick(&[0, 0, 0, 0, 3, 10, 10, 40]),
+            };
             let share = *self.shares.lock().entry((name, api)).or_insert_with(draw);
             self.is_active() && self.rng.lock().percent(share)
         })
@@ -233,17 +262,21 @@ impl ProxyConnection {
             }
             change(old.map_or(Change::Remember(question), Change::Replace));
         }
-        if self.proxy.faults.is_empty() && !self.proxy.loses_joins && !self.is_old {
+        let has_faults =
+            !self.proxy.faults.is_empty() || self.proxy.loses_joins || self.proxy.passed_kinds.is_some();
+        if !has_faults && !self.is_old {
             return Ok(frame);
         }
+        let kind = RequestKind::of(api, head.api_version, frame.slice(frame.len() - body.remaining()..));
         let work = errors::work_of(api, head.api_version, body);
         if self.is_old && api == ApiKey::ApiVersions {
             change(Change::LowerVersions(head.api_version));
-        } else if let Some((name, fault)) = self.proxy.fault_for(api) {
+        } else if let Some((name, fault)) = self.proxy.fault_for(kind) {
             let describe = |detail: &dyn std::fmt::Display| {
                 note!(sim.trace, "c{client} -> b{} {api:?} gets {name} {detail}", self.broker);
                 sim.visit(name);
             };
+            let is_recoverable = matches!(fault, Fault::RealError { is_recoverable: true, .. });
             let replace = |code| {
                 let response = error_response(frame.slice(4..), code)?;
                 describe(&code);
@@ -252,20 +285,27 @@ impl ProxyConnection {
                     client: *client,
                     api,
                     code,
+                    is_recoverable,
                 });
                 change(Change::Replace(response.to_bytes().slice(4..)));
                 Some(())
+            };
+            // Send the broker a harmless request instead, so that the injected response keeps its place in the order of responses.
+            let harmless = || {
+                let request = encode_request(&ApiVersionsRequest::default(), 0, head.correlation_id, None);
+                Ok(request.map_err(io::Error::other)?.to_bytes())
             };
             match fault {
                 Fault::Refused(codes) => {
                     let is_repeat = self.proxy.passed.lock().contains(&work);
                     let code = codes.draw(api, is_repeat, &mut self.proxy.rng.lock());
                     if replace(code).is_some() {
-                        // Send the broker a harmless request instead, so that the injected response keeps its place in the order of
-                        // responses.
-                        let harmless =
-                            encode_request(&ApiVersionsRequest::default(), 0, head.correlation_id, None);
-                        return Ok(harmless.map_err(io::Error::other)?.to_bytes());
+                        return harmless();
+                    }
+                }
+                Fault::RealError { code, .. } => {
+                    if replace(code).is_some() {
+                        return harmless();
                     }
                 }
                 Fault::UnknownResult => {
