@@ -116,7 +116,26 @@ pub(super) const DEFECTS: &[Defect] = &[
         original: "aborted.remove(&header.producer_id);",
         replacement: "if !$ON { $0 }",
     },
+    Defect {
+        name: "aborted-transactions-are-not-sorted",
+        file: "core/src/consumer/fetched_batches.rs",
+        original: "unwrap_or_default();\n        aborted.sort_by_key(|transaction| transaction.first_offset);",
+        replacement: "unwrap_or_default(); if !$ON { aborted.sort_by_key(|transaction| transaction.first_offset); }",
+    },
     // Consumers and processors.
+    Defect {
+        name: "truncation-is-ignored",
+        file: "core/src/consumer/offsets_manager.rs",
+        original: "Some(end) if end >= position.offset",
+        replacement: "$0 || $ON",
+    },
+    Defect {
+        name: "marker-commits-unfinished-records",
+        file: "client/src/processor/offset_window.rs",
+        original: "*last = Some(records.position_after());",
+        replacement: "let has_marker = last.as_ref().is_some_and(|last| last.offset < records.next_offset); $0 \
+                      if $ON && has_marker { self.advanced_to = Some(records.position_after()); }",
+    },
     Defect {
         name: "pause-is-ignored",
         file: "core/src/consumer/consumer_handle.rs",

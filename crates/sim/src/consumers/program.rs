@@ -144,7 +144,9 @@ impl Program {
             state.served.contains(&(partition, offset, timestamp, digest))
         });
         if !was_served {
-            self.report(&format!("invented a record that no broker has sent, at {offset} of {partition:?}"));
+            self.report(&format!(
+                "invented a record that no broker has sent, or an aborted one, at {offset} of {partition:?}"
+            ));
         }
         self.sim.history().read.push(Read {
             at: self.sim.now(),

@@ -1,19 +1,22 @@
-//! The program that creates the second topic and writes to it.
+//! The program that creates the second topic and writes to it, with or without transactions.
 
 use std::sync::Arc;
 
 use milena::admin::NewTopic;
-use milena::{Admin, ErrorCode, Producer, Record, Result};
+use milena::{Admin, ErrorCode, Producer, Record, Result, TransactionalProducer};
 use tokio::time::sleep;
 
 use crate::history::content_hash;
 use crate::note;
 use crate::plan::{SIDE_TOPIC, SideTopic, ms, secs};
 use crate::process::Process;
+use crate::rng::SimRng;
 use crate::sim::{Phase, Sim};
 
 /// The id of its machine.
 const MACHINE: u32 = 90;
+/// The value of a small record.
+const TINY: &str = "tiny";
 /// The size of a record in the busy partition.
 const LARGE: usize = 16_000;
 /// How many of them the busy partition gets.
@@ -30,7 +33,7 @@ pub(super) async fn fill(sim: Arc<Sim>, topic: SideTopic) {
     process.crash();
 }
 
-async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Result<()> {
+async fn write(sim: &Sim, SideTopic { partitions, is_busy, is_transactional }: SideTopic) -> Result<()> {
     let mut rng = sim.plan.choices.rng(SIDE_TOPIC);
     // Consumers may subscribe before the topic exists.
     let longest = secs(rng.pick(&[0, 0, 5]));
@@ -65,20 +68,66 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy }: SideTopic) -> Resul
         sleep(ms(500)).await;
     }
     drop(admin);
+    let large = "x".repeat(LARGE);
+    let digests = [TINY, &large].map(|value| content_hash(None, Some(value.as_bytes()), []));
+    sim.history().consumers.side_topic_digests.extend(digests);
+    if is_transactional {
+        // With two producers, transactions overlap, and one can begin and end within another.
+        let writer = |id, rng| keep_writing_transactions(sim, id, partitions, rng);
+        tokio::join!(biased; writer("events-0", rng.fork()), writer("events-1", rng.fork()));
+        return Ok(());
+    }
     let builder = Producer::builder(sim.plan.bootstrap()).set("allow.auto.create.topics", "false");
     let producer = builder.set("delivery.timeout.ms", "4000").set("request.timeout.ms", "3000").build()?;
-    let (large, mut large_records) = ("x".repeat(LARGE), if is_busy { LARGE_RECORDS } else { 0 });
-    let digests = ["tiny", &large].map(|value| content_hash(None, Some(value.as_bytes()), []));
-    sim.history().consumers.side_topic_digests.extend(digests);
+    let mut large_records = if is_busy { LARGE_RECORDS } else { 0 };
+
     while sim.phase() == Phase::Running {
         let partition =
             i32::try_from(rng.range(is_busy.into(), (partitions - 1).unsigned_abs().into())).unwrap_or(0);
-        let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(partition).value("tiny")).await;
+        let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(partition).value(TINY)).await;
         for _ in 0..large_records.min(if sim.plan.consumers.has_backlog { 20 } else { 3 }) {
             let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(0).value(&large)).await;
             large_records -= 1;
         }
         sleep(rng.time(ms(1), ms(if large_records > 0 { 100 } else { 600 }))).await;
+    }
+    producer.close(ms(0)).await
+}
+
+async fn keep_writing_transactions(sim: &Sim, id: &str, partitions: i32, mut rng: SimRng) {
+    while sim.phase() == Phase::Running {
+        if let Err(error) = write_transactions(sim, id, partitions, &mut rng).await {
+            note!(sim.trace, "{id} starts again: {error}");
+            sleep(ms(500)).await;
+        }
+    }
+}
+
+/// Commits most transactions, and aborts the others. If the program ends with an open one, the coordinator aborts it after its timeout.
+async fn write_transactions(sim: &Sim, id: &str, partitions: i32, rng: &mut SimRng) -> Result<()> {
+    let bootstrap = sim.plan.bootstrap();
+    let properties = [
+        ("bootstrap.servers", &*bootstrap),
+        ("transactional.id", id),
+        ("transaction.timeout.ms", "5000"),
+        ("allow.auto.create.topics", "false"),
+        ("request.timeout.ms", "3000"),
+        ("max.block.ms", "4000"),
+    ];
+    let mut producer = TransactionalProducer::from_properties(properties).build().await?;
+    while sim.phase() == Phase::Running {
+        let mut transaction = producer.begin().await?;
+        for _ in 0..rng.range(1, 5) {
+            let partition = i32::try_from(rng.below(partitions.min(2).unsigned_abs().into())).unwrap_or(0);
+            transaction.send(Record::to(SIDE_TOPIC).partition(partition).value(TINY)).await?;
+            sleep(rng.time(ms(0), ms(200))).await;
+        }
+        if rng.one_in(3) {
+            transaction.abort().await?;
+        } else {
+            transaction.commit().await?;
+        }
+        sleep(rng.time(ms(1), ms(600))).await;
     }
     producer.close(ms(0)).await
 }

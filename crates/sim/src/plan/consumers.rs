@@ -144,6 +144,8 @@ pub struct SideTopic {
     pub partitions: i32,
     /// Whether its first partition gets megabytes, while the others get tiny records.
     pub is_busy: bool,
+    /// Whether its records come in transactions, so that markers and aborted records lie between them.
+    pub is_transactional: bool,
 }
 
 /// The programs that read the topic.
@@ -179,11 +181,17 @@ impl ConsumersPlan {
         let has_backlog = choices.has("backlog", 4);
         let is_crowded = is_group && choices.has_crowded_group();
         let side_counts: &[i32] = if is_crowded { &[19, 21] } else { &[2, 2, 3, 3, 4, 7, 21] };
-        let has_side_topic =
-            has_backlog || is_crowded || choices.has("side-topic", if is_group { 25 } else { 8 });
+        let has_processors = is_group && choices.has("processor", 25);
+        let is_transactional =
+            !has_backlog && choices.has("transactional-input", if has_processors { 50 } else { 8 });
+        let has_side_topic = is_transactional
+            || has_backlog
+            || is_crowded
+            || choices.has("side-topic", if is_group { 25 } else { 8 });
         let side_topic = has_side_topic.then(|| SideTopic {
             partitions: choices.pick("side-topic-partitions", side_counts),
-            is_busy: has_backlog || choices.has("busy-partition", 25),
+            is_busy: has_backlog || (!is_transactional && choices.has("busy-partition", 25)),
+            is_transactional,
         });
         let mut plan = Self {
             coordinator: is_group.then(|| CoordinatorPlan::draw(choices, is_crowded)),
@@ -302,6 +310,11 @@ impl ConsumersPlan {
             settings.set("fetch.max.bytes", choices.pick(&choice("small-fetches"), &[20_000, 50_000]));
             settings.remove("fetch.min.bytes");
             settings.remove("max.partition.fetch.bytes");
+        }
+        if self.side_topic.is_some_and(|topic| topic.is_transactional)
+            && choices.has(&choice("reads-committed"), 60)
+        {
+            settings.set("isolation.level", "read_committed");
         }
         limit_fetch_wait(settings);
         let extreme = choice("extreme");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
-use milena_protocol::messages::fetch_response::PartitionData;
+use milena_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use milena_protocol::messages::{FetchRequest, FetchResponse};
 use milena_protocol::records::RecordBatches;
 use milena_protocol::{ErrorCode, Uuid};
@@ -180,19 +180,25 @@ impl PendingFetch {
             }
             next = next.max(end + step);
         };
+        // The aborted transactions whose markers are still to come. They may be in any order.
+        let mut aborted = data.aborted_transactions.filter(|_| self.is_read_committed).unwrap_or_default();
         for batch in RecordBatches::new(data.records.unwrap_or_default()).flatten() {
             let header = batch.header();
             let mut size = batch.bytes().len();
-            // The checker of transactions decides which of their records are visible.
-            let is_optional =
-                batch.is_control() || self.is_read_committed && header.attributes.is_transactional();
-            if is_optional {
+            let is_own = |transaction: &AbortedTransaction| {
+                transaction.producer_id == header.producer_id
+                    && transaction.first_offset <= header.base_offset
+            };
+            if batch.is_control() {
+                aborted.retain(|transaction| !is_own(transaction));
+            }
+            let is_hidden =
+                batch.is_control() || (header.attributes.is_transactional() && aborted.iter().any(is_own));
+            if is_hidden {
                 pass(wire_observer, header.base_offset, 0, true);
                 pass(wire_observer, header.next_offset(), 0, false);
             }
-            for record in
-                batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !batch.is_control())
-            {
+            for record in batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !is_hidden) {
                 pass(wire_observer, record.offset, 1, true);
                 size += record.value.as_ref().map_or(0, Bytes::len);
                 let content = record_hash(&record.key, &record.value, record.headers.iter());
