@@ -221,6 +221,8 @@ pub struct History {
     pub has_faults: bool,
     /// Whether it is a small world, whose only faults are those that it aims at.
     pub is_small_world: bool,
+    /// The errors that the brokers' settings explain.
+    pub expected_errors: Vec<ErrorCode>,
     /// The errors that the proxy has put into responses.
     pub injected_errors: Vec<InjectedError>,
     /// The APIs that the proxy has made look old, each with the highest version that it has offered.

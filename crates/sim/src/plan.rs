@@ -16,6 +16,7 @@ mod transactions;
 use std::ops::Range;
 use std::time::Duration;
 
+use milena_protocol::ErrorCode;
 use milena_storage::FsyncPolicy;
 
 use crate::choices::SeedChoices;
@@ -205,6 +206,26 @@ impl Plan {
             broker_settings.number("socket.request.max.bytes"),
         ];
         limits.into_iter().flatten().filter_map(|limit| usize::try_from(limit).ok())
+    }
+
+    /// The errors with which the brokers' settings make a coordinator refuse a member.
+    pub(crate) fn expected_errors(&self) -> Vec<ErrorCode> {
+        let mut expected = Vec::new();
+        let of_transactions = self.transactions.as_ref().map(|plan| &plan.coordinator);
+        if let Some(coordinator) = self.consumers.coordinator.as_ref().or(of_transactions) {
+            let is_set = |name| coordinator.settings.get(name).is_some();
+            if is_set("group.max.size") || is_set("group.consumer.max.size") {
+                // The second error code is how the coordinator refuses the conversion of a group that is too large.
+                expected.extend([ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::GROUP_ID_NOT_FOUND]);
+            }
+            if is_set("group.consumer.migration.policy") && coordinator.protocols == Protocols::Mixed {
+                expected.extend([ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::INCONSISTENT_GROUP_PROTOCOL]);
+            }
+        }
+        if self.share.as_ref().is_some_and(|share| share.broker.get("group.share.max.size").is_some()) {
+            expected.push(ErrorCode::GROUP_MAX_SIZE_REACHED);
+        }
+        expected
     }
 
     /// Whether machines lose power. Without fsync, that loses records.

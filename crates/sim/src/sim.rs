@@ -97,7 +97,12 @@ impl Sim {
         hosts: Vec<Arc<Host>>,
     ) -> Arc<Self> {
         let is_small_world = plan.choices.world().small_world().is_some();
-        let history = History { has_faults: plan.has_faults, is_small_world, ..History::default() };
+        let history = History {
+            has_faults: plan.has_faults,
+            is_small_world,
+            expected_errors: plan.expected_errors(),
+            ..History::default()
+        };
         Arc::new(Self {
             plan,
             trace,

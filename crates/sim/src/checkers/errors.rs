@@ -119,6 +119,7 @@ fn has_cause(
         }
         _ if is_fence(found) => was_replaced(history, instance, *at),
         (_, Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT)) => true,
+        (_, Some(code)) if history.expected_errors.contains(&code) => true,
         // The consumer fetches ahead, so the program may get this error several transactions later.
         (ErrorKind::Corrupt, _) => history
             .injected_into(instance.machine, instance.started_at, *at)

@@ -338,7 +338,7 @@ impl<'a> Track<'a> {
                             && code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
                         || injected.code == ErrorCode::CORRUPT_MESSAGE && kind == ErrorKind::Corrupt
                 })
-            || code.is_some_and(|code| history.consumers.expected_errors.contains(&code))
+            || code.is_some_and(|code| history.expected_errors.contains(&code))
     }
 
     fn excuse_error(&self, event: &ConsumerEvent, failure: &Failure) -> Option<Excuse> {

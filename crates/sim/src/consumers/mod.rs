@@ -18,27 +18,14 @@ mod standalone;
 
 use std::sync::Arc;
 
-use milena_protocol::ErrorCode;
 pub(crate) use settling::{collect, is_catching_up, unsettled};
 use tokio::task::JoinSet;
 
-use crate::plan::Protocols;
 use crate::sim::Sim;
 
 /// Starts the machines of the consumers. They run until the tasks are dropped.
 pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
     let plan = &sim.plan.consumers;
-    if let Some(coordinator) = &plan.coordinator {
-        let is_set = |name| coordinator.settings.get(name).is_some();
-        let expected = &mut sim.history().consumers.expected_errors;
-        if is_set("group.max.size") || is_set("group.consumer.max.size") {
-            // The second error code is how the coordinator refuses the conversion of a group that is too large.
-            expected.extend([ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::GROUP_ID_NOT_FOUND]);
-        }
-        if is_set("group.consumer.migration.policy") && coordinator.protocols == Protocols::Mixed {
-            expected.extend([ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::INCONSISTENT_GROUP_PROTOCOL]);
-        }
-    }
     for (machine, plan) in sim.plan.consumer_ids().zip(&plan.machines) {
         tasks.spawn(machine::run(Arc::clone(sim), machine, plan.clone()));
     }

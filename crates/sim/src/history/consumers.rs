@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use milena::consumer::StartAt;
-use milena_protocol::{ErrorCode, Uuid};
+use milena_protocol::Uuid;
 
 use super::excuse::Excuse;
 use super::processors::{ProcessorRules, WorkStep};
@@ -226,8 +226,6 @@ pub struct ConsumerHistory {
     pub side_topic_digests: BTreeSet<u64>,
     /// The excuses that the consumers have needed to count as settled at the end.
     pub settling_excuses: Vec<Excuse>,
-    /// The errors that the brokers' settings explain.
-    pub expected_errors: Vec<ErrorCode>,
     /// Whether brokers may lack a version of OffsetCommit that a consumer needs.
     pub has_old_commits: bool,
     /// The number of machines that have no running consumer, or that will close theirs once more.
