@@ -21,6 +21,7 @@ jobs:
       matrix:
         step:
           - simulation
+          - destructive-simulation
           - planted
           - conversations
           - rdkafka

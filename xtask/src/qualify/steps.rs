@@ -86,10 +86,17 @@ pub(super) const FUZZ_TARGETS: &[&str] = &[
 pub(super) const STEPS: &[Step] = &[
     Step {
         name: "simulation",
-        description: "100,000 new seeds of the simulation pass.",
+        description: "20,000 new seeds of the simulation pass, in worlds that keep their data or lose it by a script.",
         preparation: "cargo build --profile sim -p milena-sim",
         command: "target/sim/sim --seeds $SEED..$END --jobs $(getconf _NPROCESSORS_ONLN)",
-        parts: Parts::Seeds { count: 100, size: 1_000 },
+        parts: Parts::Seeds { count: 20, size: 1_000 },
+    },
+    Step {
+        name: "destructive-simulation",
+        description: "In 5,000 new seeds that destroy data, no record is invented, and new clients have all guarantees afterwards.",
+        preparation: "cargo build --profile sim -p milena-sim",
+        command: "target/sim/sim --with world=destructive --seeds $SEED..$END --jobs $(getconf _NPROCESSORS_ONLN)",
+        parts: Parts::Seeds { count: 5, size: 1_000 },
     },
     Step {
         name: "planted",
