@@ -152,7 +152,7 @@ impl SeedChoices {
             enabled: Arc::default(),
         };
         choices.world = choices.draw_world();
-        let mut of_world = Forced::with(choices.world.small_world().map_or(&[], |world| world.fixed));
+        let mut of_world = Forced::with(choices.world.small_world().map_or(&[], |world| world.fixed_choices));
         if choices.world == WorldKind::Destructive {
             // One kind of damage is certain, and the seed draws the others like any feature.
             of_world = Forced::with(choices.rng("damage").pick(&DAMAGES));
@@ -172,7 +172,7 @@ impl SeedChoices {
         // A small world would turn off most of what the caller's own choices need.
         let has_own_choices =
             self.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
-        if has_own_choices || self.forced.is_on(WORLD) == Some(false) {
+        if has_own_choices || [WORLD, "faults"].iter().any(|name| self.forced.is_on(name) == Some(false)) {
             return WorldKind::Random;
         }
         let world = WorldKind::draw(&mut self.rng(WORLD));

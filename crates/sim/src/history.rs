@@ -154,7 +154,6 @@ pub struct Read {
     pub consumer: u32,
     /// The topic's name.
     pub topic: &'static str,
-
     /// The partition.
     pub partition: i32,
     /// The offset.
@@ -267,6 +266,8 @@ pub struct History {
     pub fetch_throttled_until: Duration,
     /// What was still wrong with the replicas or the consumers when the run stopped waiting for them.
     pub unrecovered: Option<String>,
+    /// The errors of calls that need no cause, such as a `close` with too little time. They only must not admit a bug.
+    pub ignored_errors: Vec<Failure>,
     /// Errors of the simulation itself.
     pub broken: Vec<String>,
 }

@@ -20,7 +20,9 @@ pub(crate) fn unrecovered_cluster(sim: &Sim) -> Option<String> {
 /// watermark, and no other broker has a log with its name.
 pub(crate) fn unrecovered_topic(sim: &Sim, name: &str) -> Option<String> {
     let state = sim.registry.cluster_state();
-    let Some(topic) = state.topics.get(name) else { return Some(format!("no calm: {name} does not exist")) };
+    let Some(topic) = state.topics.get(name) else {
+        return Some(format!("not recovered: {name} does not exist"));
+    };
     let replicas: Vec<_> =
         sim.hosts.iter().flat_map(|host| host.replicas().into_iter().map(|view| (host.id, view))).collect();
     for (number, partition) in (0..).zip(&topic.partitions) {
@@ -41,7 +43,9 @@ pub(crate) fn unrecovered_topic(sim: &Sim, name: &str) -> Option<String> {
             && partition.isr.len() == partition.replicas.len()
             && views.len() == partition.replicas.len();
         if !are_equal || !are_all_in_sync {
-            return Some(format!("no calm: {name}-{number} is {partition:?}, with the replicas {views:?}"));
+            return Some(format!(
+                "not recovered: {name}-{number} is {partition:?}, with the replicas {views:?}"
+            ));
         }
     }
     find_stray(sim, name, topic)
@@ -55,7 +59,7 @@ fn find_stray(sim: &Sim, name: &str, topic: &TopicState) -> Option<String> {
             let is_assigned = topic.partition(number).is_some_and(|of| of.replicas.contains(&host.id));
             if topic_id != Some(topic.id) || !is_assigned {
                 return Some(format!(
-                    "a stray: b{} has a log of {name}-{number} with the id {topic_id:?}",
+                    "stray log: b{} has a log of {name}-{number} with the id {topic_id:?}",
                     host.id
                 ));
             }

@@ -22,6 +22,7 @@ use self::observer::Observer;
 use crate::history::History;
 use crate::memory::AccountGuard;
 use crate::network::{MachineId, Network};
+use crate::note;
 use crate::plan::Plan;
 use crate::rng::SimRng;
 use crate::trace::Trace;
@@ -156,6 +157,12 @@ impl Sim {
             |trigger| matches!(trigger, Trigger::Request(client, api) if is_wanted(client, api)),
         )
         .await
+    }
+
+    /// Notes an error for which no checker requires a cause.
+    pub(crate) fn ignore_error(&self, error: &milena::Error) {
+        note!(self.trace, "a program ignores an error: {error}");
+        self.history().ignored_errors.push(error.into());
     }
 
     /// Notes that the run has reached a rare case.

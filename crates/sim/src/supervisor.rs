@@ -213,6 +213,9 @@ impl Program {
     /// Adds an error to the history. The program stops if its errors keep naming one of its settings.
     pub(crate) fn log(&self, error: &Error) {
         self.note(format_args!("error: {error}"));
+        if error.kind() == ErrorKind::Fenced {
+            self.sim.visit("transactions: a zombie was fenced");
+        }
         let limits = self.plan.limits_in(&error.to_string());
         let found =
             ProgramError { at: self.sim.now(), error: error.clone(), names_own_limit: !limits.is_empty() };

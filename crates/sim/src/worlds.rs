@@ -38,15 +38,15 @@ pub(crate) struct SmallWorld {
     /// Its share of all seeds.
     percent: u64,
     /// The choices that are on, each as `NAME` or `NAME=VALUE`.
-    pub(crate) fixed: &'static [&'static str],
+    pub(crate) fixed_choices: &'static [&'static str],
     /// The prefixes of the choices that a seed still draws. All others are off.
-    drawn: &'static [&'static [&'static str]],
+    drawn_prefixes: &'static [&'static [&'static str]],
 }
 
 impl SmallWorld {
     /// Whether a seed draws this choice.
     pub(crate) fn draws(&self, name: &str) -> bool {
-        self.drawn.iter().copied().flatten().any(|prefix| name.starts_with(prefix))
+        self.drawn_prefixes.iter().copied().flatten().any(|prefix| name.starts_with(prefix))
     }
 }
 
@@ -89,13 +89,13 @@ const SMALL_WORLDS: &[SmallWorld] = &[
     SmallWorld {
         kind: WorldKind::Failover,
         percent: 5,
-        fixed: &["faults", "fault/dead-host"],
-        drawn: &[CLUSTER, STANDALONE],
+        fixed_choices: &["faults", "fault/dead-host"],
+        drawn_prefixes: &[CLUSTER, STANDALONE],
     },
     SmallWorld {
         kind: WorldKind::ZombieMember,
         percent: 5,
-        fixed: &[
+        fixed_choices: &[
             "faults",
             "workload=group",
             "members=2",
@@ -108,12 +108,12 @@ const SMALL_WORLDS: &[SmallWorld] = &[
             "member-0/max.poll.interval.ms=3000",
             "coordinator/group.consumer.session.timeout.ms=3000",
         ],
-        drawn: &[CLUSTER, GROUP, &["kept-records", "dropped-futures"]],
+        drawn_prefixes: &[CLUSTER, GROUP, &["kept-records", "dropped-futures"]],
     },
     SmallWorld {
         kind: WorldKind::ZombieProducer,
         percent: 4,
-        fixed: &[
+        fixed_choices: &[
             "faults",
             "workload=transactions",
             "processors=2",
@@ -123,49 +123,49 @@ const SMALL_WORLDS: &[SmallWorld] = &[
             "processor-1/session.timeout.ms=3000",
             "coordinator/group.consumer.session.timeout.ms=3000",
         ],
-        drawn: &[CLUSTER, TRANSACTIONS, &["program-cut-off"]],
+        drawn_prefixes: &[CLUSTER, TRANSACTIONS, &["program-cut-off"]],
     },
     SmallWorld {
         kind: WorldKind::LostEndTxn,
         percent: 4,
-        fixed: &[
+        fixed_choices: &[
             "faults",
             "workload=transactions",
             "writers=1",
             "wire/lost-responses",
             "wire/unknown-results",
         ],
-        drawn: &[CLUSTER, TRANSACTIONS, &["wire/late-", "wire/lost-requests", "fault/at-requests"]],
+        drawn_prefixes: &[CLUSTER, TRANSACTIONS, &["wire/late-", "wire/lost-requests", "fault/at-requests"]],
     },
     SmallWorld {
         kind: WorldKind::FormerLeader,
         percent: 5,
-        fixed: &["faults", "fault/isolation"],
-        drawn: ANY_WORKLOAD,
+        fixed_choices: &["faults", "fault/isolation"],
+        drawn_prefixes: ANY_WORKLOAD,
     },
     SmallWorld {
         kind: WorldKind::LoadingCoordinator,
         percent: 4,
-        fixed: &["faults", "fault/slow-disk"],
-        drawn: ANY_WORKLOAD,
+        fixed_choices: &["faults", "fault/slow-disk"],
+        drawn_prefixes: ANY_WORKLOAD,
     },
     SmallWorld {
         kind: WorldKind::FirstErrors,
         percent: 6,
-        fixed: &["faults", "wire/first-errors"],
-        drawn: ANY_WORKLOAD,
+        fixed_choices: &["faults", "wire/first-errors"],
+        drawn_prefixes: ANY_WORKLOAD,
     },
     SmallWorld {
         kind: WorldKind::UncleanElection,
         percent: 4,
-        fixed: &["faults", "replication-factor=2", "versions"],
-        drawn: &[CLUSTER, &["script/", "versions/Fetch", "broker/replica.selector.class"]],
+        fixed_choices: &["faults", "replication-factor=2", "versions"],
+        drawn_prefixes: &[CLUSTER, &["script/", "versions/Fetch", "broker/replica.selector.class"]],
     },
     SmallWorld {
         kind: WorldKind::RecreatedTopic,
         percent: 4,
-        fixed: &["faults", "wire/stale-metadata"],
-        drawn: &[CLUSTER, &["script/"]],
+        fixed_choices: &["faults", "wire/stale-metadata"],
+        drawn_prefixes: &[CLUSTER, &["script/"]],
     },
 ];
 

@@ -41,7 +41,6 @@ fn history(setting: (&'static str, &str), steps: &[Step], rival: std::ops::Range
     let settings = [("group.id", "g"), ("auto.offset.reset", "earliest"), setting];
     let settings = settings.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
     let mut history = History::default();
-
     history.consumers.consumers = vec![ConsumerState { settings, ..ConsumerState::default() }; 2];
     let start =
         [Assigned(StartAt::Committed), Step::LookedUp(-1, 1), first(0), returned(0), returned(1), Handled(3)];
@@ -90,7 +89,7 @@ fn record_must_be_the_next_one_or_have_a_reason() {
         (vec![Paused(true), returned(2)], "returned while paused"),
         (vec![Released(Release::Revoked), returned(2)], "not assigned"),
         (vec![Step::Position(3)], "skipped"),
-        (vec![Step::Failed(failure(ErrorKind::OffsetOutOfRange))], "given up"),
+        (vec![Step::Failed(failure(ErrorKind::OffsetOutOfRange))], "unexplained error"),
     ] {
         check(STORES, &steps, expected);
     }

@@ -52,7 +52,6 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
     let deleting = cluster.configs_of(&log.topic).filter(|config| config.cleanup_policy.delete);
     let retention_ms = deleting.clone().map(|config| config.retention_ms).filter(|ms| *ms >= 0).min();
     let retention_bytes = deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
-
     let offsets = |batch: &RecordBatch| batch.header().base_offset..batch.header().next_offset();
     let mut from = 0;
     for Removal { at, broker, start_offset, remaining_bytes } in log.removals.iter().copied() {

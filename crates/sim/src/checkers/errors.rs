@@ -95,8 +95,12 @@ pub(super) fn find_bugs(history: &History) -> Vec<String> {
         _ => None,
     });
     let of_programs = history.instances.iter().flat_map(|of| &of.errors).map(|of| Failure::from(&of.error));
-    let bugs =
-        of_records.chain(of_consumers).chain(of_programs).filter(|failure| failure.kind == ErrorKind::Bug);
+    let ignored = history.ignored_errors.iter().cloned();
+    let bugs = of_records
+        .chain(of_consumers)
+        .chain(of_programs)
+        .chain(ignored)
+        .filter(|failure| failure.kind == ErrorKind::Bug);
     bugs.map(|failure| format!("a bug in the client: {}", failure.text)).collect()
 }
 
@@ -128,15 +132,7 @@ fn has_cause(
         (ErrorKind::Config | ErrorKind::NotAuthorized, _) => false,
         // The simulated programs never make a call in the wrong state, so such an error would be a bug in the client.
         (ErrorKind::Refused, None) => false,
-        _ if error.is_fatal() => false,
-        _ if found.names_own_limit => true,
-        (kind, _) => {
-            let since = last_sound_at(history, instance, *at);
-            let follows_mistake = instance.mistakes.iter().any(|made_at| (since..=*at).contains(made_at));
-            let may_follow_rebalance =
-                matches!(kind, ErrorKind::Aborted | ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress);
-            follows_mistake || (may_follow_rebalance && history.group.has_assigned_since(since))
-        }
+        _ => found.names_own_limit && !error.is_fatal(),
     }
 }
 
@@ -145,17 +141,18 @@ fn excuse(
     own: &Instance,
     found @ ProgramError { at, error, .. }: &ProgramError,
 ) -> Option<Excuse> {
+    let since = last_sound_at(history, own, *at);
     // As in Kafka, a coordinator keeps the previous epoch only in memory. Without it, the coordinator cannot tell a repeated request or a
     // transaction that has timed out from a replaced producer.
     let needs_last_epoch = matches!(own.raised_from[..], [.., before, last] if before == last)
         || may_time_out_early(history, own);
     let is_from_former_coordinator =
         history.transactions.former_coordinator_refusals.iter().any(|(machine, refused_at, code)| {
-            (*machine, Some(*code)) == (own.machine, error.code())
-                && (last_sound_at(history, own, *at)..=*at).contains(refused_at)
+            (*machine, Some(*code)) == (own.machine, error.code()) && (since..=*at).contains(refused_at)
         });
     // The client has read a response to such an InitProducerId, but cannot know what the coordinator has done.
-    let mut injected = history.injected_into(own.machine, last_sound_at(history, own, *at), *at);
+    let mut injected = history.injected_into(own.machine, since, *at);
+    let has_made_mistake = own.mistakes.iter().any(|made_at| (since..=*at).contains(made_at));
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => None,
         _ if injected.any(|of| {
@@ -177,6 +174,17 @@ fn excuse(
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }
+        (ErrorKind::Aborted | ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress, _)
+            if !error.is_fatal() && !has_made_mistake && history.group.has_assigned_since(since) =>
+        {
+            Some(Excuse::Rebalance)
+        }
+        (ErrorKind::RecordTooLarge | ErrorKind::UnknownPartition | ErrorKind::Closed, _)
+            if has_made_mistake && !error.is_fatal() =>
+        {
+            Some(Excuse::OwnMistake)
+        }
+        _ if has_made_mistake && is_safe(&error.into()) => Some(Excuse::OwnMistake),
         _ if own.is_extreme && is_safe(&error.into()) => Some(Excuse::ExtremeSetting),
         _ if !is_fence(found) => None,
         // FindCoordinator has no epoch, so a client cannot tell that the answer to its lookup is outdated.

@@ -140,7 +140,6 @@ fn check_pass(history: &History, pass: &ReadPass, output: &[Written], verdict: &
         let called_at =
             record.and_then(|record| history.transactions.attempts[record.attempt].commit_called_at);
         let position = std::mem::replace(&mut next, read.id.offset + 1);
-
         let was_reset =
             |of: &Written| position < history.log_start_offset(of.topic_id, pass.partition, read.at);
         let (kind, excuse) = match written {

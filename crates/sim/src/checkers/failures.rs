@@ -105,7 +105,6 @@ impl FailedRecord<'_> {
         match (failure.kind, failure.code) {
             (ErrorKind::Timeout, None) => sent.at + delivery_timeout <= at,
             (ErrorKind::Unreachable, None) => has_no_retries,
-
             (ErrorKind::Unsupported, None) => {
                 permanent.any(|error| error.code == ErrorCode::UNSUPPORTED_VERSION)
             }
@@ -180,7 +179,9 @@ impl FailedRecord<'_> {
         }
         // A program may notice only much later that its producer has failed.
         let mut injected = self.history.injected_into(self.id.producer, Duration::ZERO, self.at);
-        if self.failure.is_fatal && injected.any(|error| Some(error.code) == self.failure.code) {
+        if self.failure.is_fatal
+            && injected.any(|error| Some(error.code) == self.failure.code && !error.is_recoverable)
+        {
             return Some(Excuse::InjectedError);
         }
         self.has_waited_behind_backlog(machine).then_some(Excuse::Backlog)

@@ -105,7 +105,8 @@ impl LogReader<'_> {
     /// Whether the record with this index may have arrived after the marker at `abort_offset` had ended its transaction.
     ///
     /// Below transaction version 2, an abort does not change the epoch. So only verification stops a batch that was still on its way, and
-    /// without it the batch becomes a part of the producer's next transaction, as in Kafka (KIP-890).
+    /// without it the batch becomes a part of the producer's next transaction, as in Kafka (KIP-890). The program need not have
+    /// heard of the abort, because the client aborts by itself when the transaction times out.
     fn may_follow_own_abort(&self, index: Option<usize>, abort_offset: Option<i64>) -> bool {
         let TransactionHistory { rules, records, attempts, .. } = &self.history.transactions;
         let (Some(record), Some(abort_offset)) = (index.and_then(|index| records.get(index)), abort_offset)
@@ -115,7 +116,7 @@ impl LogReader<'_> {
         let attempt = &attempts[record.attempt];
         rules.lacks_verification
             && (!rules.has_v2 || rules.has_old_brokers)
-            && attempt.is_committed == Some(false)
+            && attempt.is_committed != Some(true)
             && !matches!(record.outcome, SendOutcome::Delivered(..))
             && self.history.committed_at(self.topic_id, self.partition, abort_offset) > Some(attempt.began_at)
     }

@@ -16,7 +16,6 @@ pub mod failover;
 pub mod failures;
 pub mod group;
 pub mod high_watermark;
-
 pub mod leaders;
 pub mod liveness;
 mod markers;
@@ -28,7 +27,6 @@ mod processor_tests;
 #[cfg(test)]
 mod producer_tests;
 pub mod producers;
-
 pub mod replicas;
 pub mod share_group;
 #[cfg(test)]

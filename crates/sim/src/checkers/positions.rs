@@ -21,7 +21,6 @@ use crate::history::{
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut tracks = BTreeMap::new();
-
     for (id, event) in history.consumers.events.iter().enumerate() {
         let track =
             tracks.entry((event.consumer, event.partition)).or_insert_with(|| Track::new(history, event));
@@ -96,7 +95,6 @@ impl<'a> Track<'a> {
             cursor: Cursor::Unassigned,
             cursor_since: 0,
             is_paused: false,
-
             seeks: Vec::new(),
             shows_assignments: true,
             has_listener: false,
@@ -107,7 +105,6 @@ impl<'a> Track<'a> {
     /// Follows an event. Returns what is wrong with it.
     fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
         self.evidence.add(id, &event.step);
-
         match event.step {
             Step::Assigned(start) => {
                 self.has_listener = true;
@@ -290,27 +287,21 @@ impl<'a> Track<'a> {
         if is_under_faults && errors::is_safe(failure) {
             return verdict.judge(Check::SafeErrors, None, None);
         }
-        if self.has_cause(event, failure) || (is_of_commit && self.explains_failed_commit(event, failure)) {
+        if self.has_cause(event, failure) {
             return verdict.judge(Check::Errors, None, None);
         }
-        let violation = format!("given up: c{} {event:?}", self.consumer.machine);
+        let violation = format!("unexplained error: c{} {event:?}", self.consumer.machine);
         verdict.judge(Check::Errors, self.excuse_error(event, failure), Some(violation));
     }
 
-    /// Whether the member's group or its own program has made a commit fail.
-    fn explains_failed_commit(&self, event: &ConsumerEvent, failure: &Failure) -> bool {
-        let events = &self.history.consumers.events;
-        let mut own = events.iter().filter(|other| other.consumer == event.consumer);
-        match failure.kind {
-            // The member has given up a partition, or is about to.
-            ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress => {
-                own.any(|other| matches!(other.step, Step::Released(_)))
-                    || self.history.group.has_assigned_since(event.at)
-            }
-            // Another task of the program has closed the consumer.
-            ErrorKind::Closed => self.consumer.topics.is_empty(),
-            _ => false,
-        }
+    /// Whether the member has given up a partition since its last accepted commit, or its group is about to assign partitions.
+    fn is_in_rebalance(&self, event: &ConsumerEvent) -> bool {
+        let events = self.history.consumers.events.iter().rev();
+        let own = events.filter(|other| other.consumer == event.consumer && other.at <= event.at);
+        let mut since_commit =
+            own.take_while(|other| !matches!(other.step, Step::Commit(_, CommitResponse::Accepted(_))));
+        since_commit.any(|other| matches!(other.step, Step::Released(_)))
+            || self.history.group.has_assigned_since(event.at)
     }
 
     /// Whether the injected faults or the settings explain an error.
@@ -324,6 +315,10 @@ impl<'a> Track<'a> {
             }
             (ErrorKind::Unsupported, _) => history.lacks_version_for(&failure.text),
             (ErrorKind::UnknownTopic, _) => consumer.setting("milena.missing.topic.timeout.ms").is_some(),
+            // Another task of the program has closed the consumer.
+            (ErrorKind::Closed, _) => {
+                matches!(event.step, Step::CommitFailed(_)) && consumer.topics.is_empty()
+            }
             // The static member before this one has crashed, and its session has not ended yet.
             (_, Some(ErrorCode::UNRELEASED_INSTANCE_ID)) => is_static,
             _ => false,
@@ -351,8 +346,15 @@ impl<'a> Track<'a> {
             && history.consumers.consumers.iter().any(|member| {
                 member.setting("partition.assignment.strategy").is_some_and(|list| list.contains(','))
             });
+        let is_refused_commit = matches!(event.step, Step::CommitFailed(_))
+            && matches!(failure.kind, ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress);
+        let names_setting = consumer.settings.keys().any(|name| failure.text.contains(name));
         if failure.kind == ErrorKind::Bug {
             None
+        } else if is_refused_commit
+            && (failure.code == Some(ErrorCode::REBALANCE_IN_PROGRESS) || self.is_in_rebalance(event))
+        {
+            Some(Excuse::Rebalance)
         } else if is_fenced && history.group.has_unanswered_join(consumer.machine) {
             Some(Excuse::LateJoin)
         } else if is_fenced && has_moved(consumer.started_at) {
@@ -364,7 +366,8 @@ impl<'a> Track<'a> {
         } else if lacks_assignor && history.group.protocols.len() > 1 {
             Some(Excuse::GroupRecreated)
         } else {
-            consumer.is_extreme.then_some(Excuse::ExtremeSetting)
+            (consumer.is_extreme && (errors::is_safe(failure) || names_setting))
+                .then_some(Excuse::ExtremeSetting)
         }
     }
 }

@@ -2,7 +2,6 @@
 //! delivered again.
 
 use std::collections::BTreeMap;
-
 use std::time::Duration;
 
 use super::markers::{TransactionState, Written, first_unknown, written};
@@ -19,7 +18,6 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let Some(rules) = history.share.rules else { return };
     verdict.violations.extend_from_slice(&history.share.unfounded);
     let all = written(history, &[TOPIC, LEDGER]);
-
     let log: BTreeMap<_, _> = all.into_iter().map(|written| (written.id, written)).collect();
     for (id, record) in &history.share.records {
         let (kind, excuse) = match log.get(id) {

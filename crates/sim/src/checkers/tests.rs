@@ -51,7 +51,6 @@ fn fine() -> History {
         consumer_watermarks: [(1, vec![watermark(1, 1, 1), watermark(1, 2, 3)])].into(),
         leaders: vec![leader(OTHER_TOPIC, 2), leader(TOPIC, 1)],
         healed_at: at(10),
-
         ..History::default()
     };
     let mut builder = BatchBuilder::new(Vec::new());
@@ -142,7 +141,7 @@ fn checker_finds_two_leaders_in_one_epoch() {
 
 #[test]
 fn checker_finds_a_cluster_that_does_not_recover() {
-    finds("no calm", |history| history.unrecovered = Some("no calm".to_owned()));
+    finds("not recovered", |history| history.unrecovered = Some("not recovered".to_owned()));
 }
 
 #[test]

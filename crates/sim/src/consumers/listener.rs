@@ -60,7 +60,9 @@ impl RebalanceListener for Listener {
         let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
         if program.plan.commits != CommitStyle::Automatic {
             // The records are redelivered if it fails.
-            let _failed = program.within("commit", program.api_timeout(), control.commit()).await;
+            if let Err(error) = program.within("commit", program.api_timeout(), control.commit()).await {
+                program.sim.ignore_error(&error);
+            }
         }
         let result = self.end().await;
         partitions.into_iter().for_each(|partition| program.release(partition, Release::Revoked));

@@ -156,7 +156,11 @@ impl Running {
     /// requests, so that the response is outdated when the member reads it.
     async fn act_as_zombie(&mut self) {
         let sim = Arc::clone(&self.program.sim);
-        loop {
+        let absences =
+            [UsagePattern::Freezes, UsagePattern::Freezes, UsagePattern::Stalls, UsagePattern::IsCutOff];
+        let absences: Vec<_> =
+            absences.into_iter().filter(|absence| sim.plan.consumers.has(*absence)).collect();
+        while !absences.is_empty() {
             let pause = self.rng.time(secs(1), secs(5));
             if !self.runs_for(pause).await {
                 return;
@@ -166,12 +170,7 @@ impl Running {
             if sim.now() >= self.until {
                 return;
             }
-            let absence = self.rng.pick(&[
-                UsagePattern::Freezes,
-                UsagePattern::Freezes,
-                UsagePattern::Stalls,
-                UsagePattern::IsCutOff,
-            ]);
+            let absence = self.rng.pick(&absences);
             let lasts = self.rng.time(secs(3), secs(8));
             self.apply(absence, lasts).await;
         }

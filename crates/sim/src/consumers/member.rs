@@ -205,7 +205,11 @@ async fn close<F: Future<Output = Result<()>>>(
             Duration::MAX
         };
         if let Ok(closed) = timeout(patience, program.within("close", limit, close(limit, operation))).await {
-            return closed.unwrap_or_else(|_| program.sim.visit("the close of a member failed"));
+            if let Err(error) = closed {
+                program.sim.visit("the close of a member failed");
+                program.sim.ignore_error(&error);
+            }
+            return;
         }
     }
     // The consumer closes in the background, until the process ends.

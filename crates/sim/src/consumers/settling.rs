@@ -53,7 +53,6 @@ fn find_unsettled(sim: &Sim, excuses: &mut Vec<Excuse>) -> Option<String> {
             busy.machine, busy.unfinished
         ));
     }
-
     for (partition, end) in &ends {
         let owners: Vec<_> = consumers
             .iter()

@@ -7,7 +7,6 @@ use milena::{Admin, ErrorCode, Producer, Record, Result, TransactionalProducer};
 use tokio::time::sleep;
 
 use crate::history::content_hash;
-use crate::note;
 use crate::plan::{SIDE_TOPIC, SideTopic, ms, secs};
 use crate::process::Process;
 use crate::rng::SimRng;
@@ -26,7 +25,7 @@ pub(super) async fn fill(sim: Arc<Sim>, topic: SideTopic) {
     let own = Arc::clone(&sim);
     let process = Process::start(&sim, MACHINE, async move {
         if let Err(error) = write(&own, topic).await {
-            note!(own.trace, "the side topic gets no more records: {error}");
+            own.ignore_error(&error);
         }
     });
     process.ended().await;
@@ -97,7 +96,7 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy, is_transactional }: S
 async fn keep_writing_transactions(sim: &Sim, id: &str, partitions: i32, mut rng: SimRng) {
     while sim.phase() == Phase::Running {
         if let Err(error) = write_transactions(sim, id, partitions, &mut rng).await {
-            note!(sim.trace, "{id} starts again: {error}");
+            sim.ignore_error(&error);
             sleep(ms(500)).await;
         }
     }

@@ -46,7 +46,6 @@ pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Dura
 
 fn wipe_disks(sim: &Sim) {
     note!(sim.trace, "the cluster is wiped");
-
     for host in &sim.hosts {
         if let Err(error) = host.erase_disk() {
             sim.history().broken.push(format!("the disk of broker {} cannot be erased: {error}", host.id));

@@ -1,6 +1,6 @@
 //! [`Excuse`]: the reasons for which a checker may exempt a record from a check.
 
-/// An event after which Kafka itself does not keep a guarantee. It excuses only the records, commits and transactions that it has affected,
+/// An event after which a guarantee cannot be kept, by any client or by Kafka itself. It excuses only the records, commits and transactions that it has affected,
 /// never a whole run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Excuse {
@@ -35,6 +35,10 @@ pub enum Excuse {
     LateJoin,
     /// A jump of the coordinator's clock may have ended a transaction between the verification of its offsets and their write.
     ClockJump,
+    /// Since its last commit, the program has done something that can make a call fail, such as sending a record that is too large.
+    OwnMistake,
+    /// The group has rebalanced since the member's last commit, which can fail a commit or abort a transaction.
+    Rebalance,
     /// A batch has arrived after the abort of its transaction, at a leader that does not verify batches with the coordinator.
     UnverifiedLateBatch,
     /// A proxy or a broker has closed the connection because of the size of a request.

@@ -51,7 +51,6 @@ pub struct Content {
 pub struct ProduceAttempt {
     /// When the client wrote it, since the start of the run.
     pub at: Duration,
-
     /// The partition.
     pub partition: i32,
     /// The producer id of the batch.

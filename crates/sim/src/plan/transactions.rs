@@ -126,7 +126,6 @@ impl TransactionPlan {
     /// Draws only writers.
     pub(crate) fn draw_writers(choices: &SeedChoices, count: usize) -> Self {
         let mut broker = DrawnSettings::default();
-
         broker.extend(choices.settings("transactions", BROKER_SETTINGS));
         let writers = (0..count).map(|index| {
             let name = format!("writer-{index}");

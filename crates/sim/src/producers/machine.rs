@@ -63,7 +63,6 @@ fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
     ProducerPromises {
         acks: config.acks.to_wire(),
         is_idempotent: config.idempotence,
-
         retries: config.retries,
         max_in_flight: config.client.max_in_flight,
         is_compressed: config.compression != Compression::None,

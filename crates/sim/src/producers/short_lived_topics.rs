@@ -7,7 +7,6 @@ use milena::admin::NewTopic;
 use milena::{Admin, Producer, Record, Result};
 use tokio::time::sleep;
 
-use crate::note;
 use crate::plan::{TOPIC, secs};
 use crate::process::{Process, held_bytes};
 use crate::sim::{Phase, Sim};
@@ -36,7 +35,7 @@ pub(crate) async fn run(sim: Arc<Sim>) {
                     .push(format!("memory grows with unused topics: from {first} to {second} bytes"));
             }
             Ok(_) => own.visit("a producer has used many short-lived topics"),
-            Err(error) => note!(own.trace, "the short-lived topics get no more records: {error}"),
+            Err(error) => own.ignore_error(&error),
         }
     });
     process.ended().await;

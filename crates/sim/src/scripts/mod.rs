@@ -1,4 +1,4 @@
-//! Scripts: short stories with their own topics and programs, for the situations in which Kafka loses data.
+//! Scripts: fixed sequences of steps with their own topics and programs, for the situations in which Kafka loses data.
 //!
 //! The checkers would need a model of the damage to judge a random history with such a loss. A script has done the damage itself, so it
 //! knows exactly which records each program must get, and allows nothing else. The seed still varies the clients, the sizes and the timing.
@@ -38,7 +38,7 @@ pub(crate) async fn run(sim: &Sim, script: impl Future<Output = ScriptResult>) {
 }
 
 /// Waits until `obstacle` returns `None`. If that takes too long, its last result is the violation.
-async fn wait_while(mut obstacle: impl FnMut() -> Option<String>) -> ScriptResult {
+async fn wait_until_resolved(mut obstacle: impl FnMut() -> Option<String>) -> ScriptResult {
     let until = Instant::now() + STEP_TIMEOUT;
     while let Some(violation) = obstacle() {
         if Instant::now() >= until {
@@ -51,11 +51,12 @@ async fn wait_while(mut obstacle: impl FnMut() -> Option<String>) -> ScriptResul
 
 async fn wait_until(sim: &Sim, what: &str, mut is_done: impl FnMut() -> bool) -> ScriptResult {
     note!(sim.trace, "the script waits until {what}");
-    wait_while(|| (!is_done()).then(|| format!("script stuck: it has waited in vain until {what}"))).await
+    wait_until_resolved(|| (!is_done()).then(|| format!("script stuck: timed out waiting until {what}")))
+        .await
 }
 
 async fn wait_for_replicas(sim: &Sim) -> ScriptResult {
-    wait_while(|| unrecovered_cluster(sim)).await
+    wait_until_resolved(|| unrecovered_cluster(sim)).await
 }
 
 async fn create_topic(sim: &Sim, name: &str, partitions: i32, settings: &DrawnSettings) -> ScriptResult {

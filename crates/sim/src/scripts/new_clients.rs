@@ -7,19 +7,18 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use milena::producer::TransactSession;
-use milena::{Error, ErrorKind, GroupConsumer, Record, Result, ShareConsumer, TransactionalProducer};
+use milena::producer::{TransactSession, TransactionOutcome};
+use milena::{Error, GroupConsumer, Record, Result, ShareConsumer, TransactionalProducer};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::programs::{
-    Absence, CLOSE_TIMEOUT, LogEntry, POLL_TIMEOUT, ReaderKind, ScriptedReader, ScriptedWriter, Service,
-    by_partition,
+    Absence, CLOSE_TIMEOUT, LogEntry, POLL_TIMEOUT, ReaderKind, ScriptedReader, ScriptedWriter,
+    StoppableProcess, by_partition,
 };
-use super::{ScriptResult, create_topic, wait_for_replicas, wait_while};
+use super::{ScriptResult, create_topic, wait_for_replicas, wait_until_resolved};
 use crate::choices::DrawnSettings;
 use crate::faults::{Stop, stop};
-use crate::note;
 use crate::plan::{ClusterPlan, ms};
 use crate::share_worker::alter_group;
 use crate::sim::Sim;
@@ -65,8 +64,9 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
             reader.come_back(Absence::Stopped);
         }
         written.extend(writer.write(label, 3).await?);
-        let copier =
-            Service::start(sim, COPIER_MACHINE, |is_stopping| keep_copying(Arc::clone(sim), is_stopping));
+        let copier = StoppableProcess::start(sim, COPIER_MACHINE, |is_stopping| {
+            keep_copying(Arc::clone(sim), is_stopping)
+        });
         reader.wait_for(&written).await?;
         copier.stop(sim).await?;
         reader.leave(Absence::Stopped).await?;
@@ -88,10 +88,7 @@ async fn keep_copying(sim: Arc<Sim>, is_stopping: Arc<AtomicBool>) {
     let mut has_aborted = false;
     while !is_stopping.load(Ordering::Relaxed) {
         let Err(error) = copy(&sim, &is_stopping, &mut has_aborted).await else { return };
-        note!(sim.trace, "the copier has failed: {error}");
-        if error.kind() == ErrorKind::Bug {
-            sim.history().broken.push(format!("a bug in the client: {error}"));
-        }
+        sim.ignore_error(&error);
         sleep(ms(200)).await;
     }
 }
@@ -121,7 +118,9 @@ async fn copy(sim: &Sim, is_stopping: &AtomicBool, has_aborted: &mut bool) -> Re
         }
         if std::mem::replace(has_aborted, true) {
             // After an abort, the session returns the records again.
-            let _committed_or_aborted = batch.commit().await?;
+            if let TransactionOutcome::Aborted(cause) = batch.commit().await? {
+                sim.ignore_error(&cause);
+            }
         } else {
             // Let the records reach the log before the dropped batch aborts them.
             sleep(ms(500)).await;
@@ -133,12 +132,12 @@ async fn copy(sim: &Sim, is_stopping: &AtomicBool, has_aborted: &mut bool) -> Re
 /// Runs a worker until the group has accepted all records. It must not get one that an earlier worker has accepted.
 async fn run_share_group(sim: &Arc<Sim>, written: &[LogEntry], accepted: &Accepted) -> ScriptResult {
     let (own_sim, own_accepted) = (Arc::clone(sim), Arc::clone(accepted));
-    let worker = Service::start(sim, WORKER_MACHINE, |is_stopping| async move {
+    let worker = StoppableProcess::start(sim, WORKER_MACHINE, |is_stopping| async move {
         if let Err(error) = accept_records(&own_sim, &own_accepted, &is_stopping).await {
             own_sim.history().broken.push(format!("the new worker has failed: {error}"));
         }
     });
-    wait_while(|| {
+    wait_until_resolved(|| {
         let missing = written.iter().find(|entry| !accepted.lock().contains(entry))?;
         Some(format!("never delivered to a new share group: {missing:?}"))
     })

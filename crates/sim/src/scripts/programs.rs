@@ -14,7 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-use super::{ScriptResult, wait_until, wait_while};
+use super::{ScriptResult, wait_until, wait_until_resolved};
 use crate::choices::{DrawnSettings, SeedChoices, Setting};
 use crate::network::MachineId;
 use crate::note;
@@ -61,12 +61,12 @@ pub(super) fn by_partition(mut entries: Vec<LogEntry>) -> Vec<LogEntry> {
 }
 
 /// A process whose program runs until it is asked to stop. Dropping it is a crash.
-pub(super) struct Service {
+pub(super) struct StoppableProcess {
     process: Process,
     is_stopping: Arc<AtomicBool>,
 }
 
-impl Service {
+impl StoppableProcess {
     pub(super) fn start<F: Future<Output = ()> + Send + 'static>(
         sim: &Arc<Sim>,
         machine: u32,
@@ -83,7 +83,7 @@ impl Service {
     }
 }
 
-impl Drop for Service {
+impl Drop for StoppableProcess {
     fn drop(&mut self) {
         self.process.crash();
     }
@@ -94,7 +94,7 @@ type WriteOrder = (Vec<LogEntry>, oneshot::Sender<Result<Vec<Option<i64>>>>);
 
 /// One idempotent producer with acks=all, which lives as long as the script.
 pub(super) struct ScriptedWriter {
-    _service: Service,
+    _service: StoppableProcess,
     orders: mpsc::UnboundedSender<WriteOrder>,
     /// The offset that the next record of each partition must get.
     pub(super) end_offsets: Vec<i64>,
@@ -112,7 +112,7 @@ impl ScriptedWriter {
             }
         };
         let end_offsets = (0..partitions).map(|_| 0).collect();
-        Self { _service: Service::start(sim, WRITER_MACHINE, |_| program), orders, end_offsets }
+        Self { _service: StoppableProcess::start(sim, WRITER_MACHINE, |_| program), orders, end_offsets }
     }
 
     /// Writes `count` records to each partition, with values such as `LABEL-0`. Each must be acknowledged at the next offset of its log.
@@ -198,7 +198,7 @@ pub(super) struct Received {
 /// Reads a topic from its beginning. A member commits after each poll.
 pub(super) struct ScriptedReader {
     program: ReaderProgram,
-    service: Service,
+    service: StoppableProcess,
 }
 
 #[derive(Clone)]
@@ -262,7 +262,7 @@ impl ScriptedReader {
 
     /// Waits until the reader has got these entries, and has committed all that it has got.
     pub(super) async fn wait_for(&self, wanted: &[LogEntry]) -> ScriptResult {
-        wait_while(|| {
+        wait_until_resolved(|| {
             let received = self.received();
             let has_got =
                 |wanted: &&LogEntry| received.entries.iter().any(|entry| entry.value == wanted.value);
@@ -321,9 +321,9 @@ enum AnyConsumer {
 }
 
 impl ReaderProgram {
-    fn start(&self) -> Service {
+    fn start(&self) -> StoppableProcess {
         let program = self.clone();
-        Service::start(&self.sim, READER_MACHINE, |is_stopping| async move {
+        StoppableProcess::start(&self.sim, READER_MACHINE, |is_stopping| async move {
             if let Err(error) = program.read(&is_stopping).await {
                 program.sim.history().broken.push(format!("the reader has failed: {error}"));
             }
@@ -404,7 +404,7 @@ impl ReaderProgram {
             && committed < count
             && let Err(error) = member.control().commit().await
         {
-            note!(self.sim.trace, "the reader cannot commit: {error}");
+            self.sim.ignore_error(&error);
             return if error.is_fatal() { Err(error) } else { Ok(()) };
         }
         self.received.lock().committed = count;

@@ -15,7 +15,6 @@ use milena_broker::simulation::{
     SimulatedMembership,
 };
 use milena_protocol::{ApiKey, Frame};
-
 use milena_storage::fs::{CrashPlan, FaultyFileSystem, FileSystem, MemoryFileSystem};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};

@@ -221,6 +221,12 @@ impl GroupObserver<'_> {
                     {
                         continue;
                     }
+                    ErrorCode::UNKNOWN_MEMBER_ID
+                    | ErrorCode::ILLEGAL_GENERATION
+                    | ErrorCode::STALE_MEMBER_EPOCH => {
+                        self.sim.visit("group: the commit of a zombie was refused");
+                        CommitResponse::Refused
+                    }
                     _ => CommitResponse::Refused,
                 };
                 if let Some(owned) = history.consumers[event.consumer.0].owned.get_mut(&event.partition) {

@@ -51,7 +51,6 @@ enum PendingRequest {
     Fetch(Option<ConsumerId>, PendingFetch),
     ShareFetch(PendingShareFetch),
     Init(PendingInit),
-
     Transaction(ApiKey),
     FindCoordinator,
     Coordinator(Option<ConsumerId>, PendingGroupRequest),
@@ -162,6 +161,10 @@ impl WireObserver {
             PendingRequest::Produce(carried) => {
                 if let Some(response) = decode::<ProduceResponse>(ApiKey::Produce, version, frame) {
                     produced::note_response(&carried, &response, self.sim.now(), &mut history);
+                    let broker = self.broker(*connection);
+                    if !self.sim.registry.watch().borrow().brokers.contains_key(&broker) {
+                        self.sim.visit("wire: a broker without a session has answered a Produce request");
+                    }
                     // A leader that still takes itself for the coordinator verifies batches with its own, outdated state.
                     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
                     for partition in partitions {

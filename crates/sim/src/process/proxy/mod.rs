@@ -130,7 +130,7 @@ impl Proxy {
             shares: Mutex::default(),
             passed: Mutex::default(),
             loses_joins: sim.plan.has_faults && choices.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
-            passed_kinds: choices.has(FIRST_ERRORS, 0).then(Mutex::default),
+            passed_kinds: (sim.plan.has_faults && choices.has(FIRST_ERRORS, 0)).then(Mutex::default),
             stale_metadata: (sim.plan.has_faults && choices.has(STALE_METADATA, 8)).then(Mutex::default),
         })
     }

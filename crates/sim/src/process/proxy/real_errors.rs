@@ -51,7 +51,7 @@ impl RequestKind {
     }
 }
 
-/// The codes after which a client must go on without a fatal error, and without an error from `poll`.
+/// The codes after which a client must go on  without a fatal error.
 fn recoverable(RequestKind { api, is_join }: RequestKind) -> &'static [&'static [ErrorCode]] {
     match api {
         _ if is_join => &[OF_COORDINATORS],
