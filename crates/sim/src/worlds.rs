@@ -26,6 +26,11 @@ pub enum WorldKind {
     LoadingCoordinator,
     /// The first requests of each process get the error codes that Kafka really sends for their API.
     FirstErrors,
+    /// A member joins a crowded group last, and connects two halves with different subscriptions. A sticky assignor must then move some
+    /// partitions more than once.
+    CrowdedGroup,
+    /// A processor with slow handlers gets bursts of records with only two keys, so records arrive while their key is in work.
+    HotKeys,
     /// A script makes one unclean election lose records that a consumer has read.
     UncleanElection,
     /// A script deletes a topic once, and creates it again.
@@ -154,6 +159,18 @@ const SMALL_WORLDS: &[SmallWorld] = &[
         percent: 6,
         fixed_choices: &["faults", "wire/first-errors"],
         drawn_prefixes: ANY_WORKLOAD,
+    },
+    SmallWorld {
+        kind: WorldKind::CrowdedGroup,
+        percent: 2,
+        fixed_choices: &["workload=group", "crowded-group"],
+        drawn_prefixes: &[&["assignor", "side-topic-partitions"]],
+    },
+    SmallWorld {
+        kind: WorldKind::HotKeys,
+        percent: 2,
+        fixed_choices: &["workload=group", "processor", "member-0-work-time=600", "producer-0/keys=2"],
+        drawn_prefixes: &[CLUSTER, GROUP],
     },
     SmallWorld {
         kind: WorldKind::UncleanElection,

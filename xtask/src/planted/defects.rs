@@ -166,6 +166,12 @@ pub(super) const DEFECTS: &[Defect] = &[
         original: "Order::ByKey => record.key",
         replacement: "Order::ByKey if $ON => None, $0",
     },
+    Defect {
+        name: "lane-ends-one-record-early",
+        file: "client/src/processor/partition_work.rs",
+        original: "if work.len == 0",
+        replacement: "$0 || ($ON && work.len == 1)",
+    },
     // Defects that the client really had, and that an earlier simulation did not find.
     Defect {
         name: "two-stale-responses-are-believed",

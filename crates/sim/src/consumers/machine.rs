@@ -64,9 +64,11 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
     if plan.is_prompt && sim.plan.consumers.usage.is_empty() {
         sim.history().prompt_consumers.insert(machine);
     }
-    if sim.plan.consumers.has_backlog {
+    let joins_last =
+        sim.plan.choices.world() == WorldKind::CrowdedGroup && machine + 1 == sim.plan.consumer_ids().end;
+    if sim.plan.consumers.has_backlog || joins_last {
         sim.history().consumers.changing_machines += 1;
-        sleep(sim.plan.faults_for / 3).await;
+        sleep(if joins_last { sim.plan.faults_for } else { sim.plan.faults_for / 3 }).await;
         sim.history().consumers.changing_machines -= 1;
     }
     loop {

@@ -99,6 +99,8 @@ pub enum Placement {
 pub struct RecordKinds {
     /// The share of the records with a key, in percent.
     pub key_percent: u64,
+    /// The number of different keys.
+    pub keys: u64,
     /// The maximum size of an ordinary value.
     pub padding: usize,
     /// Whether some records have headers.
@@ -198,6 +200,7 @@ impl ProducerPlan {
             burst: choices.pick(&choice("burst"), &[3, 1, 8]),
             records: RecordKinds {
                 key_percent: choices.pick(&choice("key-percent"), &[100, 100, 95, 50, 0, 0]),
+                keys: choices.pick(&choice("keys"), &[20, 20, 20, 2]),
                 padding: choices.pick(&choice("padding"), &[80, 80, 80, 250, 1_000]),
                 has_headers: has("headers", 25),
                 has_empty_values: has("empty-values", 15),

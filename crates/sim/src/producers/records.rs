@@ -77,7 +77,7 @@ impl RecordSource {
     pub(super) fn plain(&mut self, partition: Option<i32>) -> Draft {
         let _uncharged = AccountGuard::to_nobody();
         let id = self.recorder.next_record_id();
-        let key = format!("key-{}", self.rng.below(20)).into_bytes();
+        let key = format!("key-{}", self.rng.below(self.recorder.plan.records.keys)).into_bytes();
         let padding = self.rng.index(PLAIN_PADDING);
         let value = self.value(id, padding);
         Draft { id, key: Some(key), value: Some(value), headers: &[], partition, timestamp: None }
