@@ -87,6 +87,7 @@ impl Program {
             retries: config.retries,
             delivery_timeout: config.delivery_timeout,
             is_extreme: plan.is_extreme(),
+            gives_up_missing_topics: plan.consumer.get("milena.missing.topic.timeout.ms").is_some(),
             ..Instance::default()
         });
         Arc::new(Self {

@@ -129,6 +129,7 @@ fn has_cause(
             .injected_into(instance.machine, instance.started_at, *at)
             .any(|injected| (injected.api, injected.code) == (ApiKey::Fetch, ErrorCode::CORRUPT_MESSAGE)),
         (ErrorKind::Unsupported, _) => history.lacks_version_for(&error.to_string()),
+        (ErrorKind::UnknownTopic, _) if instance.gives_up_missing_topics => true,
         (ErrorKind::Config | ErrorKind::NotAuthorized, _) => false,
         // The simulated programs never make a call in the wrong state, so such an error would be a bug in the client.
         (ErrorKind::Refused, None) => false,
@@ -150,12 +151,12 @@ fn excuse(
         history.transactions.former_coordinator_refusals.iter().any(|(machine, refused_at, code)| {
             (*machine, Some(*code)) == (own.machine, error.code()) && (since..=*at).contains(refused_at)
         });
-    // The client has read a response to such an InitProducerId, but cannot know what the coordinator has done.
     let mut injected = history.injected_into(own.machine, since, *at);
     let has_made_mistake = own.mistakes.iter().any(|made_at| (since..=*at).contains(made_at));
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => None,
         _ if injected.any(|of| {
+            // The client has read a response to such an InitProducerId, but cannot know what the coordinator has done.
             let is_confusing = !of.code.is_retriable()
                 || of.api == ApiKey::InitProducerId
                 || of.code == ErrorCode::CORRUPT_MESSAGE;

@@ -185,7 +185,6 @@ fn check_end(history: &History, verdict: &mut Verdict) {
         let is_done =
             history.instances.iter().any(|instance| instance.machine == *machine && instance.is_done);
         let violation = (!is_done).then(|| format!("no commit after healing: the writer on c{machine}"));
-
         verdict.judge(Check::TransactionsEnd, too_large(*machine).filter(|_| !is_done), violation);
     }
     let all = written(history, &[TOPIC, LEDGER, OUTPUT]);

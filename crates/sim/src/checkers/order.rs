@@ -20,7 +20,6 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         };
         let promises = &conditions.machine.promises;
         let forgotten = history.forgotten_during(sent);
-
         let earlier = first_copies.insert(record, place);
         if promises.is_idempotent || promises.retries == 0 || conditions.is_undisturbed {
             // If the leader forgot the producer before the first copy, that is no excuse, because writing the first copy restored its

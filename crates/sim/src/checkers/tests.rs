@@ -8,7 +8,6 @@ use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 use crate::history::{Content, History, Leader, Read, RecordId, Refused, Sent, Watermark, content_hash};
 
 const TOPIC: Uuid = Uuid([2; 16]);
-
 const OTHER_TOPIC: Uuid = Uuid([1; 16]);
 
 const fn at(seconds: u64) -> Duration {
@@ -56,7 +55,6 @@ fn fine() -> History {
     let mut builder = BatchBuilder::new(Vec::new());
     for (offset, number) in (0..).zip(0..3) {
         let content = Content { digest: digest(number), ..Content::default() };
-
         history.sent.insert(record(number), Sent { content, ..Sent::default() });
         builder.append(0, None, Some(record(number).to_string().as_bytes()), &[]);
         let content = (0, digest(number));

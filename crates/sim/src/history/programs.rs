@@ -54,6 +54,8 @@ pub struct Instance {
     pub raised_from: Vec<(i64, i16)>,
     /// Whether one of its settings may keep it from all progress.
     pub is_extreme: bool,
+    /// Whether it has set milena.missing.topic.timeout.ms, so that a broker without current metadata can make it give up a topic.
+    pub gives_up_missing_topics: bool,
     /// When it has done something that makes a call fail, such as sending a record that is too large.
     pub mistakes: Vec<Duration>,
     /// Its errors, in order.
