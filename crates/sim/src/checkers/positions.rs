@@ -232,6 +232,11 @@ impl<'a> Track<'a> {
             return true;
         }
         from.extend(resets);
+        // A processor also finishes a poll that has only markers and aborted records. After a seek, that counts like its next record.
+        let has_passed = |target: i64| target < offset && self.evidence.leads_to(target, offset);
+        if self.consumer.processor.is_some() && self.seek_targets().any(has_passed) {
+            return true;
+        }
         let stored = from.iter().copied().max().filter(|_| self.consumer.stores_offsets());
         let is_skipped = |target: &i64| {
             !self.consumer.stores_offsets()
