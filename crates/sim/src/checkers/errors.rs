@@ -8,6 +8,7 @@
 //! This module judges transactional programs and share consumers. `positions` applies the same rules to the other consumers, and
 //! `failures` requires a cause for each queued record that fails.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use milena::{ErrorCode, ErrorKind};
@@ -152,6 +153,7 @@ fn excuse(
             (*machine, Some(*code)) == (own.machine, error.code()) && (since..=*at).contains(refused_at)
         });
     let mut injected = history.injected_into(own.machine, since, *at);
+    let forgotten = forgotten_by_leader(history, own, since..=*at);
     let has_made_mistake = own.mistakes.iter().any(|made_at| (since..=*at).contains(made_at));
     match (error.kind(), error.code()) {
         (ErrorKind::Bug, _) => None,
@@ -175,6 +177,10 @@ fn excuse(
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, own.started_at, *at) => {
             Some(Excuse::CoordinatorMoved)
         }
+        // A transaction cannot begin a new sequence, so it is aborted if a leader has forgotten its producer.
+        (_, Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)) if !error.is_fatal() && forgotten.is_some() => {
+            forgotten
+        }
         (ErrorKind::Aborted | ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress, _)
             if !error.is_fatal() && !has_made_mistake && history.group.has_assigned_since(since) =>
         {
@@ -195,6 +201,23 @@ fn excuse(
         }
         _ => None,
     }
+}
+
+/// Why a leader has forgotten the program's producer in this period, if one has.
+fn forgotten_by_leader(
+    history: &History,
+    own: &Instance,
+    period: RangeInclusive<Duration>,
+) -> Option<Excuse> {
+    let is_own = |producer_id| {
+        history
+            .sent_by(own.machine)
+            .flat_map(|sent| &sent.attempts)
+            .any(|attempt| attempt.producer_id == producer_id)
+    };
+    let mut all = history.archive.logs.values().flat_map(|log| &log.forgotten_producers);
+    all.find(|forgotten| period.contains(&forgotten.at) && is_own(forgotten.producer_id))
+        .map(|forgotten| forgotten.cause)
 }
 
 /// The start time of the program's last transaction that has written records and was committed before `at`, or else the program's start. An
