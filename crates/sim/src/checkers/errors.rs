@@ -244,16 +244,28 @@ fn may_time_out_early(history: &History, instance: &Instance) -> bool {
 /// The first attempt need not appear on the wire. If the coordinator's host is dead, the EndTxn waits for a connection that never comes.
 fn has_repeated_commit(history: &History, own: &Instance, at: Duration) -> bool {
     let TransactionHistory { attempts, commit_requests, failed_approaches, .. } = &history.transactions;
+    let mut requests = commit_requests
+        .iter()
+        .rev()
+        .filter(|(machine, sent_at, _)| *machine == own.machine && (own.started_at..=at).contains(sent_at));
+    let Some((_, written_at, producer)) = requests.next() else { return false };
+    // With transaction version 2, each transaction has its own epoch. That also identifies those which a `TransactSession` commits by
+    // itself, without a call of the program.
+    let previous = requests.next();
+    if previous.is_some_and(|(.., earlier)| earlier == producer) {
+        return true;
+    }
     let own_attempts = attempts.iter().filter(|attempt| history.instances[attempt.instance].name == own.name);
-    let calls = own_attempts.filter_map(|attempt| attempt.commit_called_at);
-    let Some(called_at) = calls.filter(|called_at| *called_at <= at).max() else { return false };
-    let is_of_commit =
-        |(machine, sent_at): &&(u32, Duration)| *machine == own.machine && (called_at..=at).contains(sent_at);
-    let mut disconnects = history.disconnects.get(&own.machine).into_iter().flatten();
-    let has_unwritten_attempt = failed_approaches.iter().any(|failed| is_of_commit(&failed))
-        || disconnects.any(|closed_at| (called_at..=at).contains(closed_at));
-    let written = commit_requests.iter().filter(is_of_commit).count();
-    written > 1 || (written == 1 && has_unwritten_attempt)
+    let calls = own_attempts
+        .filter_map(|attempt| attempt.commit_called_at)
+        .filter(|called_at| called_at <= written_at);
+    let since = calls.chain(previous.map(|(_, sent_at, _)| *sent_at)).max().unwrap_or(own.started_at);
+    let failures = failed_approaches
+        .iter()
+        .filter(|(machine, _)| *machine == own.machine)
+        .map(|(_, failed_at)| failed_at);
+    let disconnects = history.disconnects.get(&own.machine).into_iter().flatten();
+    failures.chain(disconnects).any(|failed_at| (since..=*written_at).contains(failed_at))
 }
 
 /// Whether another request or the coordinator itself has really taken the epoch from a producer.

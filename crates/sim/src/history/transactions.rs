@@ -105,8 +105,8 @@ pub struct TransactionRules {
 pub struct TransactionHistory {
     /// The errors with which a coordinator has answered after it had lost its role, each with the client's machine and the time.
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
-    /// The EndTxn requests that commit, each with the client's machine and the time.
-    pub commit_requests: Vec<(u32, Duration)>,
+    /// The EndTxn requests that commit, each with the client's machine, the time, and the producer's id and epoch.
+    pub commit_requests: Vec<(u32, Duration, (i64, i16))>,
     /// The attempts to reach a broker that have failed before a request was written, each with the client's machine and the time. They are
     /// lookups of a name or of a coordinator, and attempts to connect.
     pub failed_approaches: Vec<(u32, Duration)>,

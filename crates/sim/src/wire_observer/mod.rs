@@ -124,9 +124,11 @@ impl WireObserver {
             }
             Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
                 if api == ApiKey::EndTxn
-                    && EndTxnRequest::decode(&mut decoder, version).is_ok_and(|end| end.committed)
+                    && let Ok(end) = EndTxnRequest::decode(&mut decoder, version)
+                    && end.committed
                 {
-                    self.sim.history().transactions.commit_requests.push((self.client, self.sim.now()));
+                    let request = (self.client, self.sim.now(), (end.producer_id, end.producer_epoch));
+                    self.sim.history().transactions.commit_requests.push(request);
                 }
                 Some(PendingRequest::Transaction(api))
             }
