@@ -20,6 +20,7 @@ use crate::history::{
     Excuse, Failure, History, Instance, OFFSETS_TOPIC, Outcome, ProgramError, SendOutcome, Step,
     TRANSACTIONS_TOPIC, TransactionHistory,
 };
+use crate::plan::PROCESSOR_GROUP;
 
 /// A producer repeats its first InitProducerId only after this time (behaviour transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
@@ -170,8 +171,10 @@ fn excuse(
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.group.has_unanswered_join(own.machine) => {
             Some(Excuse::LateJoin)
         }
-        (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH)) if may_time_out_early(history, own) => {
-            Some(Excuse::ClockJump)
+        (_, Some(ErrorCode::INVALID_PRODUCER_EPOCH))
+            if error.to_string().contains(PROCESSOR_GROUP) && has_timed_out(history, own) =>
+        {
+            Some(Excuse::OffsetsAfterTimeout)
         }
         // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete.
         (_, Some(ErrorCode::FENCED_INSTANCE_ID)) if history.has_moved(OFFSETS_TOPIC, own.started_at, *at) => {
@@ -280,22 +283,28 @@ fn was_replaced(history: &History, own: &Instance, at: Duration) -> bool {
     let last_init = own.inits.last().map_or(Duration::ZERO, |init| init.at);
     let has_late_copy =
         own.inits.iter().any(|init| !init.has_response && init.at + FIRST_INIT_PAUSE <= last_init);
-    let records =
-        history.coordinator_records::<TransactionLogKey>(TRANSACTIONS_TOPIC, own.started_at, Duration::MAX);
-    let mut states =
-        records.filter(|(key, _)| own.name.starts_with(&key.transactional_id)).map(|(_, value)| {
-            let mut value = Decoder::new(value?);
-            let version = value.i16("version").ok()?;
-            TransactionLogValue::decode(&mut value, version).ok()
-        });
     // A tombstone shows that the transactional.id has expired. Below version 2, a timeout fences the producer too.
-    let has_timed_out = |state: TransactionLogValue| {
+    let has_expired = logged_states(history, own).any(|state| state.is_none());
+    let fences_at_timeout = !rules.has_v2 || rules.has_old_brokers || has_repeated_commit(history, own, at);
+    has_rival || has_late_copy || has_expired || (fences_at_timeout && has_timed_out(history, own))
+}
+
+/// Whether the coordinator has aborted one of the program's transactions at its timeout.
+fn has_timed_out(history: &History, own: &Instance) -> bool {
+    logged_states(history, own).flatten().any(|state| {
         let age_ms = state.transaction_last_update_timestamp_ms - state.transaction_start_timestamp_ms;
         let skew_ms = history.cluster.clock_skew_max.as_millis() as i64 * 2;
         state.transaction_status == PREPARE_ABORT && age_ms + skew_ms >= state.transaction_timeout_ms.into()
-    };
-    let fences_at_timeout = !rules.has_v2 || rules.has_old_brokers || has_repeated_commit(history, own, at);
-    has_rival
-        || has_late_copy
-        || states.any(|state| state.is_none_or(|state| fences_at_timeout && has_timed_out(state)))
+    })
+}
+
+/// The states of the program's transactional.id in the coordinator's log, since the program has started. `None` is a tombstone.
+fn logged_states(history: &History, own: &Instance) -> impl Iterator<Item = Option<TransactionLogValue>> {
+    let records =
+        history.coordinator_records::<TransactionLogKey>(TRANSACTIONS_TOPIC, own.started_at, Duration::MAX);
+    records.filter(|(key, _)| own.name.starts_with(&key.transactional_id)).map(|(_, value)| {
+        let mut value = Decoder::new(value?);
+        let version = value.i16("version").ok()?;
+        TransactionLogValue::decode(&mut value, version).ok()
+    })
 }

@@ -33,8 +33,9 @@ pub enum Excuse {
     UnseenDeliveries,
     /// A JoinGroup without a member id has had no response. If it arrives late, no coordinator can tell it from that of a newer instance.
     LateJoin,
-    /// A jump of the coordinator's clock may have ended a transaction between the verification of its offsets and their write.
-    ClockJump,
+    /// A transaction has timed out while its offsets were on their way, because its program was frozen or the coordinator's clock has
+    /// jumped. The group's coordinator then refuses their epoch, which is fatal.
+    OffsetsAfterTimeout,
     /// Since its last commit, the program has done something that can make a call fail, such as sending a record that is too large.
     OwnMistake,
     /// The group has rebalanced since the member's last commit, which can fail a commit or abort a transaction.
