@@ -286,8 +286,13 @@ impl Plan {
     fn add_share_group(&mut self) {
         self.shorten_times();
         self.share = Some(SharePlan::draw(&self.choices));
-        self.transactions =
-            Some(TransactionPlan::draw_writers(&self.choices, self.choices.pick("writers", &[0, 0, 1])));
+        let mut writers =
+            TransactionPlan::draw_writers(&self.choices, self.choices.pick("writers", &[0, 0, 1]));
+        if self.choices.destroys_data() {
+            // One of the new clients after the recovery is a processor.
+            writers.leave_time_to_join(None);
+        }
+        self.transactions = Some(writers);
     }
 
     /// Makes the run short, with quick failovers and little input. That fits more faults into the same CPU time.

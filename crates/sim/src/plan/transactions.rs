@@ -96,12 +96,7 @@ impl TransactionPlan {
             let name = format!("processor-{index}");
             let mut consumer = plan.coordinator.member_settings(choices, &name);
             limit_fetch_wait(&mut consumer);
-            // A processor sends nothing until its group has rebalanced and a fetch has returned. If its id always expired in that time,
-            // it could never commit, with any client.
-            let idle_ms = 5_000 + consumer.number("fetch.max.wait.ms").unwrap_or(500);
-            if plan.broker.number("transactional.id.expiration.ms").is_some_and(|ms| ms < idle_ms) {
-                plan.broker.set("transactional.id.expiration.ms", idle_ms);
-            }
+            plan.leave_time_to_join(consumer.number("fetch.max.wait.ms"));
             consumer.set("group.id", PROCESSOR_GROUP);
             consumer.set("isolation.level", "read_committed");
             consumer.set("enable.auto.commit", false);
@@ -121,6 +116,17 @@ impl TransactionPlan {
         consumer.set("auto.offset.reset", "earliest");
         plan.readers.push(ProgramPlan { name, consumer, ..ProgramPlan::default() });
         plan
+    }
+
+    /// Raises transactional.id.expiration.ms above the time that a processor with this fetch.max.wait.ms needs to get its first records.
+    ///
+    /// A processor sends nothing until its group has rebalanced and a fetch has returned. If its id always expired in that time, it could
+    /// never commit, with any client.
+    pub(crate) fn leave_time_to_join(&mut self, fetch_max_wait_ms: Option<i64>) {
+        let idle_ms = 5_000 + fetch_max_wait_ms.unwrap_or(500);
+        if self.broker.number("transactional.id.expiration.ms").is_some_and(|ms| ms < idle_ms) {
+            self.broker.set("transactional.id.expiration.ms", idle_ms);
+        }
     }
 
     /// Draws only writers.

@@ -83,7 +83,7 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     Ok(())
 }
 
-/// Starts the copier again after an error, because the brokers of some worlds let a transactional.id expire within a second.
+/// Starts the copier again after an error, because the brokers of some worlds let a transactional.id expire within seconds.
 async fn keep_copying(sim: Arc<Sim>, is_stopping: Arc<AtomicBool>) {
     let mut has_aborted = false;
     while !is_stopping.load(Ordering::Relaxed) {
