@@ -456,7 +456,7 @@ mod tests {
     #[test]
     fn range_has_its_ends_and_all_magnitudes() {
         let draw = |seed| {
-            SeedChoices::new(seed, Forced::default())
+            SeedChoices::new(seed, Forced::with(&["world=random"]))
                 .settings("producer-0", TABLE)
                 .number("linger.ms")
                 .unwrap()
