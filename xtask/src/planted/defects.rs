@@ -46,8 +46,8 @@ pub(super) const DEFECTS: &[Defect] = &[
     Defect {
         name: "reported-offset-is-wrong",
         file: "core/src/producer/sender/produce_response.rs",
-        original: "Some(partition.base_offset)",
-        replacement: "Some(partition.base_offset + i64::from($ON))",
+        original: "if_known(partition.base_offset)",
+        replacement: "if_known(partition.base_offset + i64::from($ON))",
     },
     Defect {
         name: "error-counts-as-not-written",
@@ -69,13 +69,13 @@ pub(super) const DEFECTS: &[Defect] = &[
     },
     Defect {
         name: "records-expire-early",
-        file: "core/src/producer/sender/mod.rs",
-        original: "let timeout = self.settings.delivery_timeout;",
-        replacement: "let timeout = self.settings.delivery_timeout / (1 + u32::from($ON));",
+        file: "core/src/producer/sender/expiry.rs",
+        original: "let timeout = settings.delivery_timeout;",
+        replacement: "let timeout = settings.delivery_timeout / (1 + u32::from($ON));",
     },
     Defect {
         name: "records-expire-late",
-        file: "core/src/producer/sender/mod.rs",
+        file: "core/src/producer/sender/turn.rs",
         original: "delivery_timeout: config.delivery_timeout,",
         replacement: "delivery_timeout: config.delivery_timeout * (1 + u32::from($ON)),",
     },
@@ -187,7 +187,7 @@ pub(super) const DEFECTS: &[Defect] = &[
     },
     Defect {
         name: "unused-topics-keep-their-queues",
-        file: "core/src/producer/sender/mod.rs",
+        file: "core/src/producer/sender/idle_cleanup.rs",
         original: "if turn.now < self.free_topics_at",
         replacement: "$0 || $ON",
     },

@@ -320,7 +320,7 @@ impl Producer {
         Some(next)
     }
 
-    /// Like `Sender::drain_partition`.
+    /// Like `take_next_batch` and `seal` in `sender/drain.rs`.
     fn after_send(&self, setup: &Setup) -> Option<Self> {
         let place = self.partition.next_waiting().map(|(place, _)| place);
         let is_blocked = self.partition.blocked(setup.policy, NOW) == Some(BlockReason::UntilEvent);
@@ -358,7 +358,7 @@ impl Producer {
         }
     }
 
-    /// Like `Sender::expire`: a batch in flight stays there.
+    /// Like `BatchExpiry::fail_expired`: a batch in flight stays there.
     fn expire_oldest(&mut self, context: &mut AttemptContext<'_>) -> Option<()> {
         let PartitionState { in_flight, waiting, sequence, .. } = &mut self.partition;
         let batches = in_flight.iter().map(|sent| &sent.batch).chain(&*waiting);

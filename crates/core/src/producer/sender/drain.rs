@@ -1,90 +1,109 @@
-//! Finds the batches that are ready, compresses them, and sends them.
+//! [`Drain`]: chooses the batches of each produce request, and gives them their sequence numbers.
+//!
+//! Kafka: `RecordAccumulator.drainBatchesForOneNode`.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use foldhash::fast::FixedState;
-use milena_protocol::messages::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use milena_protocol::records::{BATCH_HEADER_LEN, Compression};
-use milena_protocol::{ApiKey, Message, VersionRange};
+use milena_protocol::records::Compression;
 
-use super::{InFlightProduce, ProducerTurn, Sender, SentTopic, Settings};
-use crate::config::Acks;
+use super::compression::encoding_failure;
+use super::failover::probe_unresponsive_node;
+use super::in_flight_produces::InFlightProduces;
+use super::produce_request::{DrainedBatch, send_produce_request};
+use super::readiness::has_ready_batch;
+use super::routes::{NodeQueue, Routes};
+use super::turn::{SenderTurn, WakeTime};
 use crate::invariant::bug;
-use crate::network::{ClientRequest, NetworkClient, NodeId};
+use crate::network::NodeId;
 use crate::producer::buffer_pool::QueueId;
-use crate::producer::completion::Outcome;
-use crate::producer::compression_job::BatchCompression;
-use crate::producer::error::encoding_error_kind;
-use crate::producer::partition_state::{BlockReason, PartitionState};
+use crate::producer::partition_state::{PartitionState, Partitions};
 use crate::producer::producer_batch::ProducerBatch;
-use crate::producer::producer_metrics::{record_request, traffic_of};
 use crate::producer::size_limits::{BatchLimit, PARTITION_OVERHEAD, Room, topic_overhead};
-use crate::producer::{CompressionJob, ProduceError, ProducerState};
-use crate::time::Instant;
 use crate::work;
 
-/// The last version that identifies topics by name. Used while a topic's id is unknown (KIP-516).
-const LAST_VERSION_WITH_NAMES: i16 = 12;
-
-/// From this version, the leader adds the partition to the transaction (KIP-890).
-const FIRST_VERSION_OF_TV2: i16 = 12;
-
-/// A batch to send, with its bytes.
-struct DrainedBatch {
-    queue: QueueId,
-    batch: ProducerBatch,
-    bytes: Bytes,
+/// One pass over the nodes, which sends each of them its ready batches.
+pub(super) struct Drain<'a> {
+    pub(super) partitions: &'a mut Partitions,
+    pub(super) requests: &'a mut InFlightProduces,
+    /// Whether a close or a commit waits for the records.
+    pub(super) must_flush: bool,
+    pub(super) wake: &'a mut WakeTime,
+    pub(super) turn: SenderTurn<'a>,
 }
 
-/// Takes ready batches and sends them (Kafka: `RecordAccumulator.drainBatchesForOneNode`, `Sender.sendProduceRequest`).
-impl Sender {
-    /// Sends the ready batches to each node, as long as it accepts requests.
-    pub(super) fn send_all(&mut self, turn: &mut ProducerTurn<'_>) {
-        if self.settings.policy.is_idempotent() && turn.state.identity().is_none() {
-            // Connect now, so that the first record does not have to wait for the connection after the producer id.
-            self.connect_ready(turn);
+impl Drain<'_> {
+    pub(super) fn send_to_all(mut self, routes: &mut Routes) {
+        let awaits_producer_id =
+            self.turn.settings.policy.is_idempotent() && self.turn.state.identity().is_none();
+        if awaits_producer_id {
+            self.connect_to_ready_nodes(routes);
             return;
         }
-        let nodes: Vec<NodeId> = self.routes.nodes.keys().copied().collect();
-        for node in nodes {
-            self.send_to(node, turn);
+        for (node, queue) in routes.nodes_mut() {
+            self.send_to(node, queue);
         }
     }
 
-    fn connect_ready(&mut self, turn: &mut ProducerTurn<'_>) {
-        let (network, now) = (&mut turn.client.network, turn.now);
-        let nodes: Vec<NodeId> = self.routes.nodes.keys().copied().collect();
-        let urgency = self.urgency();
-        for node in nodes {
-            if self.is_ready(node, network, urgency, now) && !network.ready(node, now) {
-                self.wake_at = self.wake_at.min(network.poll_delay(node, now));
+    /// Opens the connections early, so that the first record does not have to wait for its connection after the producer id.
+    fn connect_to_ready_nodes(&mut self, routes: &mut Routes) {
+        let is_urgent = self.is_urgent();
+        for (node, queue) in routes.nodes_mut() {
+            if !has_ready_batch(node, queue, self.partitions, is_urgent, self.wake, &self.turn) {
+                continue;
+            }
+            let (network, now) = (&mut self.turn.client.network, self.turn.now);
+            if !network.ready(node, now) {
+                self.wake.no_later_than(network.poll_delay(node, now));
             }
         }
     }
 
-    fn send_to(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) {
-        let (network, now) = (&mut turn.client.network, turn.now);
-        self.note_availability(node, network.can_send(node, now), now);
-        if network.is_unresponsive(node) {
-            return self.probe(node, network, now);
+    /// Sends requests to one node, for as long as it has a ready batch and accepts them.
+    fn send_to(&mut self, node: NodeId, queue: &mut NodeQueue) {
+        self.observe_availability(node, queue);
+        if self.turn.client.network.is_unresponsive(node) {
+            probe_unresponsive_node(node, self.requests, self.wake, &mut self.turn);
+            return;
         }
-        while self.is_ready(node, &turn.client.network, self.urgency(), now) {
-            let network = &mut turn.client.network;
-            if !(network.ready(node, now) && network.can_send(node, now)) {
-                self.wake_at = self.wake_at.min(network.poll_delay(node, now));
+        while has_ready_batch(node, queue, self.partitions, self.is_urgent(), self.wake, &self.turn) {
+            let (network, now) = (&mut self.turn.client.network, self.turn.now);
+            // `ready` starts to connect if there is no connection.
+            let accepts_request = network.ready(node, now) && network.can_send(node, now);
+            if !accepts_request {
+                self.wake.no_later_than(network.poll_delay(node, now));
                 return;
             }
-            self.compress(node, turn);
-            if self.awaits_compression(node, &turn.client.network) {
+            queue.compression.start_jobs(node, &queue.partitions, self.partitions, &mut self.turn);
+            if self.awaits_compression(node, queue) {
                 return;
             }
-            let drained = self.drain(node, turn);
-            if drained.is_empty() || !self.send_request(node, drained, turn) {
+            let batches = self.take_batches(node, queue);
+            if batches.is_empty() {
+                return;
+            }
+            let was_sent =
+                send_produce_request(node, batches, self.partitions, self.requests, &mut self.turn);
+            if !was_sent {
                 return;
             }
         }
+    }
+
+    /// Whether to ignore linger.ms, because a caller waits for a close, a commit, a flush or memory (behaviour accumulator_22).
+    fn is_urgent(&self) -> bool {
+        self.must_flush || self.turn.accumulator.is_flushing() || self.turn.pool().has_waiters()
+    }
+
+    /// Records whether the node has batches and accepts them, for partitioner.availability.timeout.ms.
+    fn observe_availability(&self, node: NodeId, queue: &mut NodeQueue) {
+        if self.turn.settings.availability_timeout.is_zero() {
+            return;
+        }
+        let accepts_requests = self.turn.client.network.can_send(node, self.turn.now);
+        let mut partitions = queue.partitions.iter().filter_map(|id| self.partitions.expected(*id));
+        let has_batches =
+            partitions.any(|partition| !partition.waiting.is_empty() || partition.queue.oldest().is_some());
+        queue.availability.observe(has_batches, accepts_requests, self.turn.now);
     }
 
     /// Whether the next request waits for the batches that are still being compressed (behaviour accumulator_73).
@@ -92,456 +111,203 @@ impl Sender {
     /// The jobs end one after the other. If each result were sent at once, a request would carry a single batch, and five batches in flight
     /// do not saturate a high-latency link. With acks=all, the leader would also wait for its followers once for each batch. So only an
     /// idle broker gets the first batch at once.
-    fn awaits_compression(&self, node: NodeId, network: &NetworkClient) -> bool {
-        let Some(queue) = self.routes.nodes.get(&node) else { return false };
-        queue.compression_jobs > 0 && (queue.awaits_first_request || network.in_flight(node) > 0)
+    fn awaits_compression(&self, node: NodeId, queue: &NodeQueue) -> bool {
+        let is_busy = self.turn.client.network.in_flight(node) > 0;
+        queue.compression.has_running_jobs() && (is_busy || queue.awaits_first_request)
     }
 
-    /// Records since when the node has had batches but has not accepted them, for partitioner.availability.timeout.ms.
-    fn note_availability(&mut self, node: NodeId, can_send: bool, now: Instant) {
-        let Some(queue) =
-            self.routes.nodes.get_mut(&node).filter(|_| !self.settings.availability_timeout.is_zero())
-        else {
-            return;
-        };
-        let mut partitions = queue.partitions.iter().filter_map(|id| self.partitions.expected(*id));
-        if can_send || queue.drained_at.is_none() {
-            queue.drained_at = Some(now);
-        }
-        if partitions.any(|partition| !partition.waiting.is_empty() || partition.queue.oldest().is_some()) {
-            queue.ready_at = Some(now);
-        }
-    }
-
-    /// Takes one batch of each partition of the node, as far as its `SizeController` allows. Skips blocked partitions. The first batch is taken
-    /// whatever its size. The next call starts with the next partition, or with the first one that had no space.
-    fn drain(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) -> Vec<DrainedBatch> {
-        let Some(queue) = self.routes.nodes.get(&node) else {
-            bug!("broker {node} is ready, but has no partitions");
-            return Vec::new();
-        };
+    /// Takes one batch of each partition of the node, until the request is full. Skips blocked partitions.
+    ///
+    /// If every request started with the same partition, a few busy partitions could fill all requests, and the records of the others would
+    /// expire. So the next request starts one partition later, or with the partition whose batch did not fit. The first batch of a request
+    /// is taken whatever its size, so a large batch cannot be passed over for ever (behaviour accumulator_24).
+    fn take_batches(&mut self, node: NodeId, queue: &mut NodeQueue) -> Vec<DrainedBatch> {
         let count = queue.partitions.len();
-        let start = queue.next;
-        let mut drained: Vec<DrainedBatch> = Vec::with_capacity(count);
-        let (limits, controller) = (self.settings.limits, turn.client.network.sizes(node));
+        let mut drained = Vec::with_capacity(count);
+        let mut space = RequestSpace::new(node, &queue.partitions, self.partitions, &self.turn);
+        let mut next_start = queue.drain_start + 1;
+        work::count(count);
+        for step in 0..count {
+            let place = (queue.drain_start + step) % count;
+            let Some(partition) = self.partitions.expected_mut(queue.partitions[place]) else { continue };
+            let room = space.room_for(&partition.queue.topic);
+            let batch = match take_next_batch(partition, room, space.batch_limit, &mut self.turn) {
+                Ok(batch) => batch,
+                Err(NoBatch::NothingToSend) => continue,
+                Err(NoBatch::NoRoom) => {
+                    next_start = place;
+                    break;
+                }
+            };
+            if let Some(sealed) = seal(partition, batch, &self.turn) {
+                space.add(&partition.queue.topic, sealed.bytes.len());
+                drained.push(sealed);
+            }
+        }
+        queue.drain_start = next_start % count.max(1);
+        drained
+    }
+}
+
+/// Why a partition adds no batch to a request.
+enum NoBatch {
+    /// The partition is blocked or empty, or its batch must be compressed first.
+    NothingToSend,
+    /// Its next batch does not fit into the request.
+    NoRoom,
+}
+
+/// Takes the next batch of a partition, if it can be sent and fits into `room`. Waiting batches come before queued ones.
+fn take_next_batch(
+    partition: &mut PartitionState,
+    room: Room,
+    limit: BatchLimit,
+    turn: &mut SenderTurn<'_>,
+) -> Result<ProducerBatch, NoBatch> {
+    // The loop repeats only after a split. It ends, because each piece has fewer records than the whole.
+    loop {
+        if partition.blocked(turn.settings.policy, turn.now).is_some() {
+            return Err(NoBatch::NothingToSend);
+        }
+        let Some((place, next)) = partition.next_waiting() else {
+            return take_queued_batch(partition, room, limit, turn);
+        };
+        // A batch can exceed the limit of its link if it has compressed less than expected, or if its partition has moved to another broker.
+        let must_split = next.size() > limit.bytes && is_safe_to_split(next);
+        if !must_split && !room.fits(next.size(), next.records) {
+            return Err(NoBatch::NoRoom);
+        }
+        let Some(batch) = partition.waiting.remove(place) else {
+            bug!("{:?} has lost its next batch", partition.queue);
+            return Err(NoBatch::NothingToSend);
+        };
+        if !must_split {
+            return Ok(batch);
+        }
+        let target = limit.before_compression(partition.compression_ratio).bytes;
+        turn.count_split();
+        partition.split(batch, target, &turn.attempt_context());
+    }
+}
+
+/// Whether the producer may split a batch of its own accord, which requires that no broker can have written it.
+///
+/// Suppose that 60..=69 got no response from the former leader, and that the link to the new leader allows only half of its size. The new
+/// leader may have replicated the batch, and recognises a duplicate only by the exact range of its sequence numbers. It would refuse the
+/// piece 60..=64, and records that are in the log would fail. So such a batch keeps its size, even beyond the limit. The same holds for a
+/// batch with sequence numbers for a former topic, because it needs them again if the metadata returns to that topic.
+fn is_safe_to_split(batch: &ProducerBatch) -> bool {
+    batch.can_split() && !batch.completion().maybe_written() && batch.former_sequences.is_empty()
+}
+
+fn take_queued_batch(
+    partition: &mut PartitionState,
+    room: Room,
+    limit: BatchLimit,
+    turn: &SenderTurn<'_>,
+) -> Result<ProducerBatch, NoBatch> {
+    // With compression, only a job takes queued batches.
+    if turn.settings.compression != Compression::None {
+        return Err(NoBatch::NothingToSend);
+    }
+    match partition.queue.take_within(room, limit, partition.is_failing, turn.pool(), turn.now) {
+        Some(open) => {
+            let order = partition.next_order(open.builder.record_count());
+            Ok(ProducerBatch::new(open, order))
+        }
+        None if partition.queue.oldest().is_some() => Err(NoBatch::NoRoom),
+        None => Err(NoBatch::NothingToSend),
+    }
+}
+
+/// Gives a batch its sequence numbers unless it has some, and writes its header. If that fails, it fails the records and returns `None`.
+fn seal(
+    partition: &mut PartitionState,
+    mut batch: ProducerBatch,
+    turn: &SenderTurn<'_>,
+) -> Option<DrainedBatch> {
+    if let Some(identity) = turn.state.identity() {
+        partition.sequence.assign(&mut batch, identity);
+    }
+    match batch.seal(turn.pool(), turn.state.is_transactional()) {
+        Ok(bytes) => Some(DrainedBatch { queue: partition.queue.id, batch, bytes }),
+        Err(error) => {
+            // The batch has used up sequence numbers that the leader will never see, so the sequence must learn of the gap.
+            partition.sequence.fail(&batch, encoding_failure(&partition.queue, &error));
+            None
+        }
+    }
+}
+
+/// The limits of a request that is being filled, and how much of them its batches have used.
+struct RequestSpace {
+    /// The size to which a single batch is cut.
+    batch_limit: BatchLimit,
+    /// The limit for the batches together with their overhead.
+    body_limit: usize,
+    /// The total size of batches beyond which the request takes no batch that has grown beyond batch.size.
+    grown_limit: usize,
+    batch_size: usize,
+    batch_bytes: usize,
+    /// The bytes for the topics and partitions of the batches.
+    overhead_bytes: usize,
+    /// The address of the last batch's topic name, which the queues of a topic share. `None` while the request is empty.
+    last_topic: Option<usize>,
+}
+
+impl RequestSpace {
+    /// Returns the space of an empty request to `node`, which leads the partitions `ids`.
+    fn new(node: NodeId, ids: &[QueueId], partitions: &Partitions, turn: &SenderTurn<'_>) -> Self {
+        let (limits, batch_size) = (turn.settings.limits, turn.settings.batch_size);
+        let controller = turn.client.network.sizes(node);
         let batch_limit = limits.sent_batch(controller);
         let body_limit = controller.produce_sizes(limits.bounds).request;
         // Limit the request if it contains batches that have grown beyond batch.size. It may be as large as the `SizeController` allows for
         // one batch, or as large as the request that Java's producer would send, whichever is more.
-        let grown_limit = match batch_limit.bytes < body_limit {
-            true => batch_limit
-                .bytes
-                .max(self.count_full(&queue.partitions).saturating_mul(self.settings.batch_size)),
-            false => usize::MAX,
+        let grown_limit = if batch_limit.bytes < body_limit {
+            let java_request = count_full(ids, partitions).saturating_mul(batch_size);
+            batch_limit.bytes.max(java_request)
+        } else {
+            usize::MAX
         };
-        let (mut size, mut overhead) = (0, 0);
-        let mut last_topic = None;
-        let mut next = start + 1;
-        work::count(count);
-        for step in 0..count {
-            let place = (start + step) % count;
-            // Draining does not change the routes.
-            let id = self.routes.nodes[&node].partitions[place];
-            let Some(topic) = self.partitions.expected(id).map(|partition| &partition.queue.topic) else {
-                continue;
-            };
-            let topic_address = Some(Arc::as_ptr(topic).addr());
-            let added =
-                PARTITION_OVERHEAD + if topic_address == last_topic { 0 } else { topic_overhead(topic) };
-            let room = match drained.is_empty() {
-                true => Room::UNLIMITED,
-                false => Room {
-                    bytes: body_limit.saturating_sub(size + overhead + added),
-                    grown_bytes: grown_limit.saturating_sub(size).max(self.settings.batch_size),
-                },
-            };
-            match self.drain_partition(id, room, batch_limit, turn) {
-                Ok(Some((batch, bytes))) => {
-                    (size, overhead, last_topic) = (size + bytes.len(), overhead + added, topic_address);
-                    drained.push(DrainedBatch { queue: id, batch, bytes });
-                }
-                Ok(None) => {}
-                Err(NoRoom) => {
-                    next = place;
-                    break;
-                }
-            }
-        }
-        if let Some(queue) = self.routes.nodes.get_mut(&node) {
-            queue.next = next % count.max(1);
-        }
-        drained
-    }
-
-    /// The number of these partitions that probably have batch.size to send.
-    fn count_full(&self, ids: &[QueueId]) -> usize {
-        let partitions = ids.iter().filter_map(|id| self.partitions.expected(*id));
-        partitions.filter(|partition| partition.queue.is_full() || !partition.waiting.is_empty()).count()
-    }
-
-    /// Takes the next batch of a partition and seals it, if it can be sent and fits.
-    fn drain_partition(
-        &mut self,
-        id: QueueId,
-        room: Room,
-        limit: BatchLimit,
-        turn: &mut ProducerTurn<'_>,
-    ) -> Result<Option<(ProducerBatch, Bytes)>, NoRoom> {
-        let Self { settings, accumulator, .. } = self;
-        let Some(partition) = self.partitions.expected_mut(id) else { return Ok(None) };
-        if partition.blocked(settings.policy, turn.now).is_some() {
-            return Ok(None);
-        }
-        let mut batch = match partition.next_waiting() {
-            // A batch can exceed the limit of its link if it has compressed less than expected, or if its partition has moved to another
-            // broker. It keeps its size unless brokers have refused all its attempts: a copy without a response may still be written.
-            Some((place, first))
-                if first.size() > limit.bytes
-                    && first.can_split()
-                    && !first.completion().maybe_written()
-                    && first.former_sequences.is_empty() =>
-            {
-                let target = limit.before_compression(partition.compression_ratio).bytes;
-                if let Some(batch) = partition.waiting.remove(place) {
-                    self.split(id, batch, target, turn);
-                }
-                return self.drain_partition(id, room, limit, turn);
-            }
-            Some((_, first)) if !room.fits(first.size(), first.records) => return Err(NoRoom),
-            Some((place, _)) => match partition.waiting.remove(place) {
-                Some(first) => first,
-                None => {
-                    bug!("{:?} has lost its next batch", partition.queue);
-                    return Ok(None);
-                }
-            },
-            // Queued batches must be compressed first.
-            None if settings.compression != Compression::None => return Ok(None),
-            None => match partition.queue.take_within(
-                room,
-                limit,
-                partition.is_failing,
-                accumulator.pool(),
-                turn.now,
-            ) {
-                Some(open) => {
-                    let order = partition.next_order(open.builder.record_count());
-                    ProducerBatch::new(open, order)
-                }
-                None if partition.queue.oldest().is_some() => return Err(NoRoom),
-                None => return Ok(None),
-            },
-        };
-        if let Some(identity) = turn.state.identity() {
-            partition.sequence.assign(&mut batch, identity);
-        }
-        match batch.seal(accumulator.pool(), turn.state.is_transactional()) {
-            Ok(bytes) => Ok(Some((batch, bytes))),
-            Err(error) => {
-                partition.sequence.mark_unresolved(&batch);
-                let (topic, partition) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
-                let (cause, kind) = (error.to_string().into(), encoding_error_kind(&error));
-                let error = ProduceError::Encoding { topic, partition, cause, kind };
-                batch.complete(Outcome::Failed(error));
-                Ok(None)
-            }
+        Self {
+            batch_limit,
+            body_limit,
+            grown_limit,
+            batch_size,
+            batch_bytes: 0,
+            overhead_bytes: 0,
+            last_topic: None,
         }
     }
 
-    /// Sends the request. Returns false if the node does not accept it.
-    fn send_request(
-        &mut self,
-        node: NodeId,
-        drained: Vec<DrainedBatch>,
-        turn: &mut ProducerTurn<'_>,
-    ) -> bool {
-        let (mut request, mut versions, topics) = self.produce_request(&drained);
-        if turn.state.is_transactional() {
-            let ProducerState { settings, transaction, .. } = &mut *turn.state;
-            request.transactional_id = Some(settings.transactional_id.to_string());
-            match settings.is_v2 {
-                true => versions.min = FIRST_VERSION_OF_TV2,
-                false => versions.max = FIRST_VERSION_OF_TV2 - 1,
-            }
-            transaction.started_at.get_or_insert(turn.now);
-            transaction.leaders.insert(node);
+    /// The room for a batch of `topic`. The first batch always fits, or a batch above the limit could never be sent.
+    fn room_for(&self, topic: &Arc<str>) -> Room {
+        if self.last_topic.is_none() {
+            return Room::UNLIMITED;
         }
-        let version =
-            turn.client.network.api_versions(node).and_then(|known| known.latest(ApiKey::Produce, versions));
-        let has_names = version.is_some_and(|version| version <= LAST_VERSION_WITH_NAMES);
-        let request = ClientRequest {
-            versions,
-            expects_response: self.settings.acks != Acks::None,
-            // A repeated request is harmless: the broker ignores batches whose sequence numbers it already has.
-            may_repeat: self.settings.policy.is_idempotent() && !turn.state.settings.accepts_late_batches,
-            ..ClientRequest::new(request, self.settings.request_timeout)
-        };
-        let sent = turn.client.send(node, request, turn.now).ok();
-        if sent.is_some() {
-            record_request(
-                drained.iter().map(|drained| &drained.batch),
-                &mut turn.client.network.metrics().lock(),
-            );
-            for DrainedBatch { batch, .. } in &drained {
-                turn.client.network.metrics().observe(node, traffic_of(batch, turn.now));
-            }
+        let used = self.batch_bytes + self.overhead_bytes + self.overhead_for(topic);
+        Room {
+            bytes: self.body_limit.saturating_sub(used),
+            grown_bytes: self.grown_limit.saturating_sub(self.batch_bytes).max(self.batch_size),
         }
-        let batches = drained.len();
-        for DrainedBatch { queue, batch, .. } in drained {
-            let Some(partition) = self.partitions.expected_mut(queue) else { continue };
-            let Some(token) = sent else {
-                partition.requeue(batch);
-                continue;
-            };
-            partition.sequence.was_sent_by_name |= has_names;
-            partition.begin_attempt(batch, token, node, turn.now);
-        }
-        if let Some(token) = sent {
-            self.in_flight.insert(token, InFlightProduce { node, topics, batches });
-        }
-        sent.is_some()
     }
 
-    fn produce_request(&self, drained: &[DrainedBatch]) -> (ProduceRequest, VersionRange, Vec<SentTopic>) {
-        let mut topics: Vec<TopicProduceData> = Vec::new();
-        let mut sent: Vec<SentTopic> = Vec::new();
-        let mut places: HashMap<&str, usize, FixedState> = HashMap::default();
-        let mut versions = ProduceRequest::VERSIONS;
-        for DrainedBatch { queue: id, bytes, .. } in drained {
-            let Some(PartitionState { queue, topic_id, .. }) = self.partitions.expected(*id) else {
-                continue;
-            };
-            if topic_id.is_zero() {
-                versions.max = versions.max.min(LAST_VERSION_WITH_NAMES);
-            }
-            let data = PartitionProduceData { index: queue.partition, records: Some(bytes.clone()) };
-            let place = *places.entry(&queue.topic).or_insert(topics.len());
-            if place == topics.len() {
-                let (name, topic_id) = (queue.topic.to_string(), *topic_id);
-                topics.push(TopicProduceData { name, topic_id, partition_data: Vec::new() });
-                sent.push(SentTopic { name: Arc::clone(&queue.topic), id: topic_id, partitions: Vec::new() });
-            }
-            topics[place].partition_data.push(data);
-            sent[place].partitions.push((queue.partition, *id));
-        }
-        for topic in &mut sent {
-            // The partitions are mostly sorted already, which a stable sort can use.
-            topic.partitions.sort();
-        }
-        let request = ProduceRequest {
-            transactional_id: None,
-            acks: self.settings.acks.to_wire(),
-            timeout_ms: i32::try_from(self.settings.replication_timeout.as_millis()).unwrap_or(i32::MAX),
-            topic_data: topics,
-        };
-        (request, versions, sent)
+    fn add(&mut self, topic: &Arc<str>, bytes: usize) {
+        self.batch_bytes += bytes;
+        self.overhead_bytes += self.overhead_for(topic);
+        self.last_topic = Some(Arc::as_ptr(topic).addr());
+    }
+
+    /// An upper bound for what a batch of `topic` adds besides its own bytes. A topic whose batches are not adjacent is counted again.
+    fn overhead_for(&self, topic: &Arc<str>) -> usize {
+        let is_same_topic = self.last_topic == Some(Arc::as_ptr(topic).addr());
+        if is_same_topic { PARTITION_OVERHEAD } else { PARTITION_OVERHEAD + topic_overhead(topic) }
     }
 }
 
-/// The request does not have enough space for the batch.
-struct NoRoom;
-
-/// The size at which a batch is sent before linger.ms has passed: batch.size for an idle node, and twice as much for each request in
-/// flight.
-///
-/// The cost depends on the number of requests rather than their size. So the busier the broker is, the larger the batches become.
-fn ready_size(batch_size: usize, in_flight: usize) -> usize {
-    let doublings = u32::try_from(in_flight).unwrap_or(u32::MAX).min(usize::BITS / 2);
-    batch_size.saturating_mul(1 << doublings)
-}
-
-/// Whether to send all batches now, whatever their size and age.
-#[derive(Clone, Copy, Debug)]
-struct DrainUrgency(bool);
-
-/// Decides which nodes have batches to send now (Kafka: `RecordAccumulator.ready`).
-impl Sender {
-    /// True if a caller waits for memory, a flush or a commit, or the producer is closing.
-    fn urgency(&self) -> DrainUrgency {
-        let accumulator = &self.accumulator;
-        DrainUrgency(
-            self.is_draining
-                || self.is_committing
-                || accumulator.is_flushing()
-                || accumulator.pool().has_waiters(),
-        )
-    }
-
-    /// Whether the node has a batch to send now. If not, sets `wake_at` to the time when it will have one.
-    fn is_ready(
-        &mut self,
-        node: NodeId,
-        network: &NetworkClient,
-        urgency: DrainUrgency,
-        now: Instant,
-    ) -> bool {
-        let (settings, mut wake_at) = (self.settings, self.wake_at);
-        let in_flight = network.in_flight(node);
-        let queue = self.routes.nodes.get(&node);
-        // If the node accepts no requests, new records do not have to wake the Sender. The next response will.
-        let enough = match in_flight < network.in_flight_limit() {
-            true if queue.is_some_and(|queue| queue.awaits_first_request) => settings.max_request_size / 2,
-            true => ready_size(settings.batch_size, in_flight)
-                .min(settings.max_request_size / 2)
-                .min(settings.limits.sent_batch(network.sizes(node)).bytes),
-            false => usize::MAX,
-        };
-        let mut ready = false;
-        let ids = queue.map_or(&[][..], |queue| &queue.partitions);
-        for partition in ids.iter().filter_map(|id| self.partitions.expected(*id)) {
-            work::count(1);
-            match partition.blocked(settings.policy, now) {
-                Some(BlockReason::UntilEvent) => {}
-                Some(BlockReason::Until(at)) => wake_at = wake_at.min(at),
-                None => match ready_at(partition, &settings, enough, urgency, now) {
-                    Some(at) if at <= now => {
-                        ready = true;
-                        break;
-                    }
-                    Some(at) => wake_at = wake_at.min(at),
-                    // A new batch does not wake the Sender. Check again when its linger time may end.
-                    None if !settings.linger.is_zero() => wake_at = wake_at.min(now + settings.linger),
-                    None => {}
-                },
-            }
-        }
-        self.wake_at = wake_at;
-        ready
-    }
-}
-
-/// When the partition's first batch must be sent. `None` if there is none. Also sets the size at which the queue wakes the Sender.
-fn ready_at(
-    partition: &PartitionState,
-    settings: &Settings,
-    enough: usize,
-    DrainUrgency(urgency): DrainUrgency,
-    now: Instant,
-) -> Option<Instant> {
-    if !partition.waiting.is_empty() {
-        return Some(now);
-    }
-    if partition.compressing {
-        return Some(Instant::FAR_FUTURE);
-    }
-    partition.queue.set_wake_size(enough.max(BATCH_HEADER_LEN + 1));
-    let lingers_until = partition.queue.oldest()? + settings.linger;
-    if urgency || lingers_until <= now {
-        return Some(now);
-    }
-    // Take the lock only if the queue reports a full batch.
-    if partition.queue.is_full() {
-        let sizes = partition.queue.sizes();
-        if sizes.closed || sizes.first >= enough {
-            return Some(now);
-        }
-    }
-    Some(lingers_until)
-}
-
-/// The size of a group in bytes. A new job starts when it is reached.
-const COMPRESSION_GROUP_BYTES: usize = 128 << 10;
-
-/// The maximum number of jobs per node at the same time, enough to use 8 processors. Meanwhile new records stay in their queues.
-const JOBS_MAX: usize = 8;
-
-/// A safety margin for the estimated compression ratio. The next batch may compress less well than the last one. If it then exceeds its
-/// limit, it is split and compressed again.
-const RATIO_MARGIN: f64 = 0.85;
-
-/// Compresses batches on other threads before they are sent. Batches are grouped, because each finished job wakes the driver.
-impl Sender {
-    /// Starts to compress a batch of each partition of the node, up to the maximum number of jobs.
-    pub(super) fn compress(&mut self, node: NodeId, turn: &mut ProducerTurn<'_>) {
-        let Self { settings, routes, partitions, accumulator, .. } = self;
-        let Some(queue) = routes.nodes.get_mut(&node) else {
-            return bug!("broker {node} is ready, but has no partitions");
-        };
-        if settings.compression == Compression::None {
-            return;
-        }
-        let limit = settings.limits.sent_batch(turn.client.network.sizes(node));
-        let mut job = CompressionJob::new(node);
-        for _ in 0..queue.partitions.len() {
-            if queue.compression_jobs == JOBS_MAX {
-                return;
-            }
-            work::count(1);
-            let place = queue.next_compressed % queue.partitions.len();
-            queue.next_compressed = place + 1;
-            let id = queue.partitions[place];
-            let Some(partition) = partitions.expected_mut(id) else { continue };
-            let is_ahead = partition.compressing || !partition.waiting.is_empty();
-            let is_blocked = partition.blocked(settings.policy, turn.now).is_some();
-            if is_ahead || is_blocked || partition.queue.oldest().is_none() {
-                continue;
-            }
-            let limit = limit.before_compression(partition.compression_ratio);
-            let Some(batch) = partition.queue.take_within(
-                Room::UNLIMITED,
-                limit,
-                partition.is_failing,
-                accumulator.pool(),
-                turn.now,
-            ) else {
-                continue;
-            };
-            partition.compressing = true;
-            job.push(BatchCompression::new(id, batch, settings.compression, settings.compression_level));
-            if job.bytes >= COMPRESSION_GROUP_BYTES {
-                queue.compression_jobs += 1;
-                turn.client.run(Box::new(std::mem::replace(&mut job, CompressionJob::new(node))));
-            }
-        }
-        if !job.batches.is_empty() {
-            queue.compression_jobs += 1;
-            turn.client.run(Box::new(job));
-        }
-    }
-
-    /// Takes compressed batches back.
-    pub(super) fn handle_compressed(&mut self, job: CompressionJob) {
-        if let Some(queue) = self.routes.nodes.get_mut(&job.node) {
-            queue.compression_jobs = queue.compression_jobs.saturating_sub(1);
-        }
-        for batch in job.batches {
-            self.handle_compressed_batch(batch);
-        }
-    }
-
-    fn handle_compressed_batch(&mut self, batch: BatchCompression) {
-        let index = batch.queue;
-        let (completer, appended_at, result) = batch.finish();
-        let Some(partition) = self.partitions.expected_mut(index) else { return };
-        partition.compressing = false;
-        match result {
-            Ok((batch, memory)) => {
-                // Expiry skips a batch that is being compressed, so its deadline is checked again here.
-                self.next_expiry = self.next_expiry.min(appended_at.last + self.settings.delivery_timeout);
-                let ratio = completer.sizes.batch as f64 / batch.len() as f64;
-                partition.compression_ratio = (ratio * RATIO_MARGIN).max(1.0);
-                let order = partition.next_order(batch.record_count());
-                let batch = ProducerBatch::unsealed(completer, batch, memory, appended_at, order);
-                partition.waiting.push_back(batch);
-            }
-            Err(error) => {
-                let (topic, id) = (Arc::clone(&partition.queue.topic), partition.queue.partition);
-                let (cause, kind) = (error.to_string().into(), encoding_error_kind(&error));
-                let error = ProduceError::Encoding { topic, partition: id, cause, kind };
-                completer.complete(Outcome::Failed(error));
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ready_size;
-
-    #[test]
-    fn busy_broker_gets_larger_batches() {
-        assert_eq!([0, 1, 2, 4].map(|n| ready_size(16 << 10, n)), [16 << 10, 32 << 10, 64 << 10, 256 << 10]);
-        assert_eq!(ready_size(0, 5), 0);
-        assert_eq!(ready_size(usize::MAX, 5), usize::MAX);
-    }
+/// The number of these partitions that probably have batch.size to send.
+fn count_full(ids: &[QueueId], partitions: &Partitions) -> usize {
+    let partitions = ids.iter().filter_map(|id| partitions.expected(*id));
+    partitions.filter(|partition| partition.queue.is_full() || !partition.waiting.is_empty()).count()
 }

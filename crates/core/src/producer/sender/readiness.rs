@@ -1,0 +1,126 @@
+//! Decides whether a node has a batch that must be sent now (Kafka: `RecordAccumulator.ready`).
+//!
+//! One ready batch is enough for a request, which then takes the batches of the node's other partitions along, however young they are.
+
+use milena_protocol::records::BATCH_HEADER_LEN;
+
+use super::routes::NodeQueue;
+use super::turn::{SenderTurn, WakeTime};
+use crate::network::NodeId;
+use crate::producer::partition_state::{BlockReason, PartitionState, Partitions};
+use crate::time::Instant;
+use crate::work;
+
+/// Whether a partition has a batch that must be sent now, and otherwise what it waits for.
+enum Readiness {
+    Ready,
+    /// The partition may become ready at this time, without any event.
+    CheckAt(Instant),
+    /// Only an event that causes a turn can make it ready, such as a response or the end of a compression job.
+    AwaitsEvent,
+}
+
+/// Whether the node has a batch to send now. If not, `wake` gets the time when it may have one.
+///
+/// If the caller `is_urgent`, every batch is ready whatever its size and age, unless its partition is blocked.
+pub(super) fn has_ready_batch(
+    node: NodeId,
+    queue: &NodeQueue,
+    partitions: &Partitions,
+    is_urgent: bool,
+    wake: &mut WakeTime,
+    turn: &SenderTurn<'_>,
+) -> bool {
+    let ready_size = ready_size_for(node, queue, turn);
+    for id in &queue.partitions {
+        let Some(partition) = partitions.expected(*id) else { continue };
+        work::count(1);
+        match check_partition(partition, ready_size, is_urgent, turn) {
+            Readiness::Ready => return true,
+            Readiness::CheckAt(at) => wake.no_later_than(at),
+            Readiness::AwaitsEvent => {}
+        }
+    }
+    false
+}
+
+/// Finds the readiness of one partition, and sets the size at which its queue wakes the Sender.
+fn check_partition(
+    partition: &PartitionState,
+    ready_size: usize,
+    is_urgent: bool,
+    turn: &SenderTurn<'_>,
+) -> Readiness {
+    let (linger, now) = (turn.settings.linger, turn.now);
+    match partition.blocked(turn.settings.policy, now) {
+        Some(BlockReason::UntilEvent) => return Readiness::AwaitsEvent,
+        Some(BlockReason::Until(at)) => return Readiness::CheckAt(at),
+        None => {}
+    }
+    // A waiting batch takes no more records, so it has no reason to linger.
+    if !partition.waiting.is_empty() {
+        return Readiness::Ready;
+    }
+    if partition.compressing {
+        return Readiness::AwaitsEvent;
+    }
+    // Set the size before looking at the queue. In the other order, a caller could fill the batch in between and compare it with the old,
+    // larger size. It would not wake the Sender, and the full batch would wait for the rest of linger.ms.
+    partition.queue.set_wake_size(ready_size.max(BATCH_HEADER_LEN + 1));
+    let Some(oldest) = partition.queue.oldest() else {
+        // A new batch of an active partition wakes the Sender only if linger.ms is 0. Otherwise the Sender must come back by itself, at the
+        // earliest time at which the linger time of such a batch can end.
+        return if linger.is_zero() { Readiness::AwaitsEvent } else { Readiness::CheckAt(now + linger) };
+    };
+    let lingers_until = oldest + linger;
+    if is_urgent || lingers_until <= now {
+        return Readiness::Ready;
+    }
+    // `sizes` takes the lock that callers need for appending, so call it only if the queue reports a full batch.
+    if partition.queue.is_full() {
+        let sizes = partition.queue.sizes();
+        if sizes.closed || sizes.first >= ready_size {
+            return Readiness::Ready;
+        }
+    }
+    Readiness::CheckAt(lingers_until)
+}
+
+/// The size at which a batch for this node is sent before linger.ms has passed.
+fn ready_size_for(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> usize {
+    let (settings, network) = (turn.settings, &turn.client.network);
+    let in_flight = network.in_flight(node);
+    if in_flight >= network.in_flight_limit() {
+        // The node accepts no requests, so new records do not have to wake the Sender. The next response will.
+        return usize::MAX;
+    }
+    let half_request = settings.max_request_size / 2;
+    if queue.awaits_first_request {
+        return half_request;
+    }
+    let batch_limit = settings.limits.sent_batch(network.sizes(node));
+    size_for_load(settings.batch_size, in_flight).min(half_request).min(batch_limit.bytes)
+}
+
+/// Returns batch.size for an idle node, and twice as much for each request in flight.
+///
+/// The cost depends on the number of requests rather than their size. So the busier the broker is, the larger the batches become.
+fn size_for_load(batch_size: usize, in_flight: usize) -> usize {
+    let doublings = u32::try_from(in_flight).unwrap_or(u32::MAX).min(usize::BITS / 2);
+    batch_size.saturating_mul(1 << doublings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::size_for_load;
+
+    #[test]
+    fn busy_broker_gets_larger_batches() {
+        assert_eq!(
+            [0, 1, 2, 4].map(|n| size_for_load(16 << 10, n)),
+            [16 << 10, 32 << 10, 64 << 10, 256 << 10]
+        );
+        assert_eq!(size_for_load(0, 5), 0);
+        assert_eq!(size_for_load(usize::MAX, 5), usize::MAX);
+    }
+}
