@@ -150,9 +150,9 @@ pub(super) const DEFECTS: &[Defect] = &[
     },
     Defect {
         name: "poll-stores-offsets",
-        file: "core/src/consumer/partition_offsets/mod.rs",
-        original: "fn handled(&mut self) {",
-        replacement: "$0 if $ON { (self.work_end, self.handled) = (None, self.position); }",
+        file: "core/src/consumer/partition_offsets/store.rs",
+        original: "OffsetEvent::PolledAgain | OffsetEvent::Rewinding => {}",
+        replacement: "OffsetEvent::PolledAgain if $ON => { self.progress.end_work(); self.progress.set_handled(position.next); } $0",
     },
     Defect {
         name: "missed-generation-keeps-partitions",

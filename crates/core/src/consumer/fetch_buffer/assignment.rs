@@ -105,8 +105,9 @@ impl FetchBuffer {
     pub(in crate::consumer) fn reassign(&self, partition: &TopicPartition, start: StartAt) -> bool {
         self.with(|state| {
             state.lost.remove(partition);
+            let handling = state.options.handling;
             let Some(buffered) = state.clear(partition) else { return false };
-            buffered.offsets().reassigned();
+            buffered.offsets().reassigned(handling);
             state.seek(partition, start);
             true
         })

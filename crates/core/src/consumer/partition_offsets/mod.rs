@@ -1,27 +1,71 @@
-//! [`PartitionOffsets`]: which records of a partition were delivered, handled and committed. It decides what each commit contains.
+//! [`PartitionOffsets`]: the decision which offset a commit contains (Kafka: `SubscriptionState.allConsumed`).
 //!
-//! The type is pure, and changes only through its events. These invariants hold after each of them:
+//! This file and its neighbours decide whether a crash redelivers a record or skips it. Java's consumer commits its position, which also
+//! covers the records that the program is still working on. So we keep two offsets apart:
 //!
-//! 1. A commit moves past an offset only if its record was handled, if it holds nothing to deliver (a compacted or aborted record, or a
-//!    transaction marker), or if a seek, a reset or an explicitly named offset has skipped it.
-//! 2. A seek or a reset never lets a commit move past an earlier record that the application is still processing.
-//! 3. A new assignment starts at the group's commit, unless the program chooses a start position.
-//! 4. Once everything is handled, the next commit reaches the position. Where the program stores offsets, a seek stores nothing, so commits
-//!    move past the skipped range only when the next record is stored.
+//! ```text
+//!  ────────────┬─────────────────────┬────────────────────────┬──────────────────────►
+//!              │ handled, but not    │ in work: delivered,    │ perhaps fetched,
+//!              │ committed yet       │ but not handled yet    │ but not delivered
+//!          committed              handled                  position
+//! ```
+//!
+//! # The rules
+//!
+//! 1. A commit passes a record only if the program has handled it, or if a seek, a reset or a commit of an explicit offset has skipped
+//!    it. Offsets without a record, such as transaction markers, are passed as soon as no record is in work, so that the lag reaches zero.
+//! 2. A seek or a reset never lets a commit pass an earlier record that is still in work.
+//! 3. When the position moves back, the records after it are wanted again, so no commit passes them until they are handled again.
+//! 4. A rewind redelivers everything since the last confirmed commit, but it does not undo a seek.
+//! 5. A record or a commit from an earlier assignment, or from a deleted topic, says nothing about the partition as it is now. A new
+//!    assignment remembers nothing, and starts at the group's commit unless the program chooses a start.
 //!
 //! For example, a poll delivers the records 10 to 19, and another task seeks to 50. The position is 50 at once, but auto-commit keeps
 //! writing 10, because the work on those records may still fail. When the next poll shows that they are handled, it writes 50.
 //!
-//! `model.rs` checks the invariants for all short sequences of events.
+//! # Who decides what
+//!
+//! The position moves in the same way for every consumer ([`ReadPosition`]). What differs is how a record becomes handled, and each way has
+//! a type whose `apply` lists the effect of every [`OffsetEvent`]. These types can read the position, but they cannot move it.
+//!
+//! | [`Handling`] | type | a record is handled when |
+//! |---|---|---|
+//! | `NextPoll` | [`NextPollMode`] | the program polls again, or commits |
+//! | `Store`, `Processor` | [`StoreMode`] | that record or a later one is stored |
+//! | `Transaction` | [`TransactionMode`] | its transaction commits |
+//! | `Librdkafka` | [`LibrdkafkaMode`] | it is stored, by default on delivery. This mode is exempt from rules 1 and 2. |
+//!
+//! The methods below drop stale events (rule 5), move the position, and pass the event to the mode. Auto-commit writes
+//! [`committable`](PartitionOffsets::committable), a call of `commit` writes
+//! [`committable_by_reader`](PartitionOffsets::committable_by_reader), and a transaction writes
+//! [`uncommitted`](PartitionOffsets::uncommitted).
+//!
+//! `model.rs` checks the promises to the user for all short histories.
 
+mod event;
+mod librdkafka;
 #[cfg(test)]
 mod model;
-
-use std::cmp::Ordering;
+mod next_poll;
+mod origin;
+mod position;
+mod progress;
+mod store;
+mod transaction;
 
 use milena_protocol::Uuid;
 
 use super::{FetchId, FetchPosition, FetchStart, RecordOrigin, StartAt};
+use event::OffsetEvent;
+use librdkafka::LibrdkafkaMode;
+use next_poll::NextPollMode;
+use origin::OffsetsOrigin;
+use position::{ReadPosition, earlier, later, offset_of};
+use progress::WorkProgress;
+use store::StoreMode;
+use transaction::TransactionMode;
+
+pub use librdkafka::CommitTrigger;
 
 /// How delivered records become handled, so that commits may cover them. It is chosen when a consumer is built or converted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -43,74 +87,59 @@ pub enum Handling {
 }
 
 impl Handling {
-    /// Whether the program may still work on records after its next poll.
-    fn stores_offsets(self) -> bool {
-        !matches!(self, Self::NextPoll | Self::Transaction)
-    }
-
     pub(super) fn is_librdkafka(self) -> bool {
         matches!(self, Self::Librdkafka { .. })
     }
 }
 
-/// Why the stored offsets are committed with [`Handling::Librdkafka`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CommitTrigger {
-    /// The timer of auto-commit. It leaves out an offset that the group already has.
-    Timer,
-    /// A call of the program.
-    Call,
-    /// The last auto-commit of an assignment. It also writes an offset below the group's, so a program that stores the offset of a
-    /// failed record before it closes gets that record again.
-    Unassignment,
-}
-
-/// The offsets of one assignment of a partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+/// The offsets of one assignment of a partition. The type is pure, and changes only through its events.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PartitionOffsets {
-    handling: Handling,
     origin: OffsetsOrigin,
-    /// The next record to deliver. None until the start offset is found.
-    position: Option<FetchPosition>,
-    /// The offset after the last record that is in work: delivered, but not handled yet.
-    work_end: Option<i64>,
-    /// All records before this position are handled or skipped. After a seek back, it is ahead of the position until the next delivery.
-    handled: Option<FetchPosition>,
-    /// The text that the program has stored with `handled`.
-    metadata: String,
-    /// Where a rewind continues: the last confirmed commit, or else the start of the assignment or of the last seek.
-    restart: Option<FetchPosition>,
-    /// Whether the program has chosen a start position that `handled` has not reached yet.
-    is_skipping: bool,
-    /// The program's last commit, until the coordinator confirms it.
-    sent: Option<FetchPosition>,
-    /// The offset that the group has, from the lookup of the start or from the program's last confirmed commit.
-    committed: Option<i64>,
-    /// A seek that takes effect if the open transaction commits.
-    deferred_seek: Option<StartAt>,
+    position: ReadPosition,
+    mode: Mode,
 }
 
-/// The assignment, the seek and the topic that offsets belong to. Records and responses from earlier ones may still arrive.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct OffsetsOrigin {
-    assignment: FetchId,
-    /// The last seek or rewind, or else the assignment.
-    seek: FetchId,
-    /// The last reset that moved the position backwards, and the lowest offset that any such reset has reached. Records at or after that
-    /// offset that were delivered earlier may no longer be in the log.
-    truncation: Option<(FetchId, i64)>,
-    /// [`Uuid::ZERO`] if the topic is not known.
-    topic_id: Uuid,
-    /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was recreated.
-    delivered_topic_id: Option<Uuid>,
+/// The state of a [`Handling`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Mode {
+    NextPoll(NextPollMode),
+    Store(StoreMode),
+    Transaction(TransactionMode),
+    Librdkafka(LibrdkafkaMode),
 }
 
-/// The events.
+impl Mode {
+    fn new(handling: Handling, progress: WorkProgress) -> Self {
+        match handling {
+            Handling::NextPoll => Self::NextPoll(NextPollMode { progress }),
+            Handling::Store | Handling::Processor => Self::Store(StoreMode { progress }),
+            Handling::Transaction => Self::Transaction(TransactionMode { progress, deferred_seek: None }),
+            Handling::Librdkafka { stores_on_delivery } => {
+                Self::Librdkafka(LibrdkafkaMode { progress, metadata: String::new(), stores_on_delivery })
+            }
+        }
+    }
+
+    fn progress(&self) -> &WorkProgress {
+        match self {
+            Self::NextPoll(mode) => &mode.progress,
+            Self::Store(mode) => &mode.progress,
+            Self::Transaction(mode) => &mode.progress,
+            Self::Librdkafka(mode) => &mode.progress,
+        }
+    }
+}
+
+/// Assignments.
 impl PartitionOffsets {
     /// The partition is assigned. Nothing remains of an earlier assignment, because another member may have committed since.
     pub(super) fn assigned(handling: Handling, id: FetchId, start: StartAt, topic_id: Uuid) -> Self {
-        let origin = OffsetsOrigin { assignment: id, seek: id, topic_id, ..OffsetsOrigin::default() };
-        let mut offsets = Self { handling, origin, ..Self::default() };
+        let mut offsets = Self {
+            origin: OffsetsOrigin::new(id, topic_id),
+            position: ReadPosition::default(),
+            mode: Mode::new(handling, WorkProgress::default()),
+        };
         if start != StartAt::Committed {
             offsets.sought(id, start, topic_id);
         }
@@ -118,315 +147,264 @@ impl PartitionOffsets {
     }
 
     /// The program assigns a partition that the consumer already has. Its commits in flight stay valid, and a seek follows.
-    pub(super) fn reassigned(&mut self) {
-        *self = Self { handling: self.handling, origin: self.origin.clone(), ..Self::default() };
+    pub(super) fn reassigned(&mut self, handling: Handling) {
+        self.position = ReadPosition::default();
+        self.mode = Mode::new(handling, WorkProgress::default());
     }
 
-    /// The consumer was converted, for example into a processor.
+    /// The consumer was converted, for example into a processor. Records that are in work stay in work.
     pub(super) fn converted(&mut self, handling: Handling) {
-        self.handling = handling;
+        self.mode = Mode::new(handling, *self.mode.progress());
     }
 
-    /// The coordinator has returned the group's offset.
+    /// The coordinator has returned the group's offset. The driver then moves the position there with [`reset`](Self::reset).
     pub(super) fn commit_fetched(&mut self, offset: Option<i64>) {
-        self.committed = offset;
+        self.position.committed = offset;
     }
 
+    /// The assignment has ended. Returns the position if there are uncommitted records, which the next owner gets again.
+    pub(super) fn revoked(&self) -> Option<i64> {
+        match self.mode {
+            // librdkafka's callback for a lost partition also sees a position that is committed.
+            Mode::Librdkafka(_) => self.delivered(),
+            _ => offset_of(self.uncommitted()),
+        }
+    }
+
+    fn apply(&mut self, event: OffsetEvent<'_>) {
+        match &mut self.mode {
+            Mode::NextPoll(mode) => mode.apply(event, &self.position),
+            Mode::Store(mode) => mode.apply(event, &self.position),
+            Mode::Transaction(mode) => mode.apply(event, &self.position),
+            Mode::Librdkafka(mode) => mode.apply(event, &self.position),
+        }
+    }
+}
+
+/// The program's work on its records.
+impl PartitionOffsets {
     /// A poll has moved the position to `end`. `records_end` is the offset after its last record, or `None` if the poll only skipped
     /// transaction markers.
     pub(super) fn polled(&mut self, end: FetchPosition, records_end: Option<i64>) {
-        self.origin.delivered_topic_id = Some(self.origin.topic_id);
-        if let Handling::Librdkafka { stores_on_delivery } = self.handling {
-            self.position = Some(end);
-            if stores_on_delivery {
-                self.handled = Some(end);
-                self.metadata.clear();
-            }
-            return;
-        }
-        // After a seek back, records that were handled before count as unhandled again.
-        self.handled = self.handled_position();
-        (self.position, self.work_end) = (Some(end), self.work_end.max(records_end));
-        self.catch_up();
+        self.origin.note_delivery();
+        let previous_limit = self.position.commit_limit();
+        self.position.next = Some(end);
+        self.apply(OffsetEvent::Polled { previous_limit, end, records_end });
     }
 
-    /// The program polls again. This marks the earlier records as handled, unless the `Handling` mode uses another signal.
+    /// The program polls again, or calls `mark_handled`.
     pub(super) fn handled(&mut self) {
-        if self.handling == Handling::NextPoll {
-            (self.work_end, self.handled) = (None, None);
-            self.catch_up();
-        }
+        self.apply(OffsetEvent::PolledAgain);
     }
 
-    /// The program declares all records before this position as handled. Ignored for an earlier assignment or a deleted topic (behaviour
+    /// The program declares all records before `end` as handled. Ignored for an earlier assignment or a deleted topic (behaviour
     /// field_31).
-    pub(super) fn stored(&mut self, position: FetchPosition, metadata: &str, origin: RecordOrigin) {
-        if !self.owns(origin) || !self.is_of_topic(self.topic_id_of(position.offset, origin)) {
-            return;
-        }
-        if self.handling.is_librdkafka() {
-            (self.handled, self.is_skipping) = (Some(position), false);
-            return metadata.clone_into(&mut self.metadata);
-        }
-        // Suppose that record 9 is in work while the log is truncated to 5, and that the consumer then delivers new records 5 to 11. The old
-        // record says nothing about those, so storing it must not commit 10.
-        if let Some((truncation, log_end)) = self.origin.truncation
-            && origin.is_known()
-            && origin.id < truncation
-            && position.offset > log_end
-        {
-            return;
-        }
-        // After a seek back, the program wants the later records again, although it may have handled them.
-        let is_before_seek = origin.is_known() && origin.id < self.origin.seek;
-        let limit = if is_before_seek { self.restart } else { self.position };
-        if limit.is_some_and(|limit| position.offset <= limit.offset) {
-            self.finish_work_before(position);
-            self.catch_up();
+    pub(super) fn stored(&mut self, end: FetchPosition, metadata: &str, origin: RecordOrigin) {
+        if self.owns(origin) && self.is_of_topic(self.topic_id_of(end.offset, origin)) {
+            let age = self.origin.age_of(origin, end.offset);
+            self.apply(OffsetEvent::Stored { end, metadata, age });
         }
     }
 
-    /// The program asks for a seek. Returns false if the seek must wait, because the open transaction has records of the partition. Seeking
-    /// now would erase both the offset to commit with their results, and the one to return to after an abort.
+    /// The program has committed or dropped the batch of a transaction.
+    pub(super) fn batch_ended(&mut self) {
+        if let Mode::Transaction(transaction) = &mut self.mode {
+            transaction.end_batch();
+        }
+    }
+
+    /// The records from this position on count as not delivered, for example because the first one cannot be decoded.
+    pub(super) fn stopped(&mut self, position: FetchPosition) {
+        self.position.next = match self.position.next {
+            Some(next) => Some(earlier(next, position)),
+            None => Some(position),
+        };
+        self.take_back_from(position);
+        // If that was the first record of a transaction's batch, the batch has nothing of this partition left.
+        if self.uncommitted().is_none() {
+            self.batch_ended();
+        }
+    }
+}
+
+/// Moves of the position that pass no record to the program.
+impl PartitionOffsets {
+    /// The program asks for a seek. Returns false if the seek must wait for the commit of the open transaction.
     pub(super) fn seek_requested(&mut self, start: StartAt) -> bool {
-        let must_wait = self.is_in_transaction();
-        self.deferred_seek = must_wait.then_some(start);
-        !must_wait
+        match &mut self.mode {
+            Mode::Transaction(transaction) => transaction.request_seek(start),
+            _ => true,
+        }
     }
 
     /// The program continues at `start`. `topic_id` is the topic that the group has assigned, or zero for any topic with that name.
     pub(super) fn sought(&mut self, id: FetchId, start: StartAt, topic_id: Uuid) {
-        let target = start.offset().map(FetchPosition::new);
-        match (self.handling, target) {
-            (Handling::Librdkafka { .. }, Some(target)) => self.take_back_from(target),
-            (Handling::Librdkafka { .. }, None) if start != StartAt::End => self.handled = None,
-            (Handling::Transaction, _) => self.handled = None,
-            (Handling::NextPoll, _) if self.work_end.is_none() => self.handled = None,
-            _ => self.handled = later(self.handled, self.committable()),
-        }
-        if self.handled.is_none() {
+        self.apply(OffsetEvent::Seeking(start));
+        // A handled offset that outlives the seek belongs to the topic that was read so far. We keep that id with it, so that it is never
+        // committed for a recreated topic.
+        if self.mode.progress().handled().is_none() {
             self.origin.topic_id = topic_id;
         }
-        self.is_skipping = true;
-        self.start_at(id, target);
+        self.start_at(id, start.offset().map(FetchPosition::new));
     }
 
-    /// The program abandons the records that it has not handled, and wants them redelivered. Returns where to fetch from, unless the start
-    /// is still being looked up.
-    ///
-    /// With auto-commit, the handled records count as committed.
+    /// The program abandons the records that it has not handled, and wants them redelivered (rule 4). Returns where to fetch from, unless
+    /// the start is still being looked up.
     pub(super) fn rewound(&mut self, id: FetchId, has_auto_commit: bool) -> Option<FetchStart> {
-        let target = later(self.restart, self.handled_position().filter(|_| has_auto_commit));
-        let target = target.filter(|_| self.position.is_some());
-        if !self.handling.stores_offsets() {
-            (self.work_end, self.handled) = (None, None);
-        }
+        let target = if self.position.next.is_none() {
+            None
+        } else if has_auto_commit {
+            // Auto-commit may have written the handled offset at any moment, so those records count as committed.
+            later(self.position.rewind_target, self.mode.progress().handled_within(&self.position))
+        } else {
+            self.position.rewind_target
+        };
+        self.apply(OffsetEvent::Rewinding);
         self.start_at(id, target);
-        Some(FetchStart::Resume(target?, self.origin.topic_id))
+        self.resumption()
     }
 
-    /// The driver has moved the position without passing records: it has found the start, applied auto.offset.reset, or seen a truncation.
-    /// If the position moves backwards, later records get a new id from `ids`.
-    pub(super) fn reset(&mut self, position: FetchPosition, ids: &mut FetchId) {
-        let before = offset_of(self.position.replace(position));
-        if before == Some(position.offset) {
-            return;
+    /// The driver continues at this position: it has found the start, applied auto.offset.reset, or seen a truncation. If the position
+    /// moves backwards, later records get a new id from `ids`.
+    pub(super) fn reset(&mut self, to: FetchPosition, ids: &mut FetchId) {
+        match self.position.next.replace(to) {
+            // Each fetch reports where it begins, and that is usually the position.
+            Some(from) if from.offset == to.offset => return,
+            Some(from) => {
+                if to.offset < from.offset {
+                    self.origin.note_truncation(ids.advance(), to.offset);
+                    self.take_back_from(to);
+                }
+                self.position.move_rewind_target_after_reset(from, to, self.has_open_batch());
+            }
+            // The lookup of the start has ended. If it was for a seek, this may have been a seek back.
+            None => {
+                if self.mode.progress().is_seek_ahead() {
+                    self.take_back_from(to);
+                }
+                self.position.rewind_target = Some(to);
+            }
         }
-        if before > Some(position.offset) {
-            let lowest = self.origin.truncation.map_or(position.offset, |(_, end)| end.min(position.offset));
-            self.origin.truncation = Some((ids.advance(), lowest));
-        }
-        // A seek whose target had to be looked up may also move the position backwards.
-        let may_be_back = before.map_or(self.is_skipping, |before| before > position.offset);
-        if may_be_back {
-            self.take_back_from(position);
-        }
-        let restart = offset_of(self.restart);
-        if before.is_none()
-            || restart == before && !self.is_in_transaction()
-            || may_be_back && restart > Some(position.offset)
-        {
-            self.restart = Some(position);
-        }
-        self.catch_up();
+        self.apply(OffsetEvent::Moved);
     }
 
     /// The driver reads the topic with this id, from `position` on. If that replaces a deleted topic, the old offsets mean nothing in it.
     pub(super) fn topic_found(&mut self, topic_id: Uuid, position: Option<FetchPosition>) {
         if !self.is_of_topic(topic_id) {
-            (self.work_end, self.handled, self.sent, self.committed) = (None, None, None, None);
-            (self.position, self.restart) = (position, position);
-            self.catch_up();
+            self.position.start_at(position);
+            self.position.committed = None;
+            self.apply(OffsetEvent::TopicReplaced);
+            self.apply(OffsetEvent::Moved);
         }
         if !topic_id.is_zero() {
             self.origin.topic_id = topic_id;
         }
     }
 
-    /// The records from this position on count as not delivered, for example because the first one cannot be decoded.
-    pub(super) fn stopped(&mut self, position: FetchPosition) {
-        self.position = Some(self.position.map_or(position, |current| earlier(current, position)));
-        self.take_back_from(position);
-        if self.uncommitted().is_none() {
-            self.batch_ended();
-        }
+    fn start_at(&mut self, id: FetchId, start: Option<FetchPosition>) {
+        self.origin.note_seek(id);
+        self.position.start_at(start);
+        self.apply(OffsetEvent::Moved);
     }
 
-    /// The program commits this position. A lower offset than before also takes back what was handled.
+    /// Makes sure that no record from this position on counts as handled, not even when a commit in flight is confirmed (rule 3).
+    fn take_back_from(&mut self, position: FetchPosition) {
+        if let Some(commit) = self.position.unconfirmed_commit {
+            self.position.unconfirmed_commit = Some(earlier(commit, position));
+        }
+        self.apply(OffsetEvent::TakenBack(position));
+    }
+}
+
+/// The program's commits. Auto-commit only reads [`committable`](Self::committable), and is not reported here.
+impl PartitionOffsets {
+    /// The program commits this position, which it may have named itself.
     pub(super) fn commit_sent(&mut self, position: FetchPosition, topic_id: Uuid) {
-        if !self.is_of_topic(topic_id) {
-            return;
+        if self.is_of_topic(topic_id) {
+            self.position.unconfirmed_commit = Some(position);
+            self.apply(OffsetEvent::CommitSent(position));
         }
-        if !self.handling.is_librdkafka() {
-            self.take_back_from(position);
-        }
-        self.sent = Some(position);
     }
 
-    /// The coordinator has accepted a commit that was made when `id` was the newest id. A later commit of a lower offset has priority.
+    /// The coordinator has accepted a commit that was made when `id` was the newest id.
     pub(super) fn commit_confirmed(&mut self, position: FetchPosition, topic_id: Uuid, id: FetchId) {
         if !self.is_owned_since(id) || !self.is_of_topic(topic_id) {
             return;
         }
-        self.committed = Some(position.offset);
-        let Some(last) = self.sent.filter(|_| !self.has_sought_since(id)) else { return };
-        self.sent.take_if(|last| last.offset == position.offset);
-        let confirmed = earlier(position, last);
-        // Committing records from before a seek must not undo that seek. The rewind target moves backwards only if the commit explicitly
-        // lowered the handled offset.
-        let is_taken_back = !self.is_skipping && offset_of(self.handled) < offset_of(self.restart);
-        self.restart = later(Some(confirmed), self.restart.filter(|_| !is_taken_back));
-        if !self.handling.is_librdkafka() {
-            self.finish_work_before(confirmed);
+        self.position.committed = Some(position.offset);
+        // Suppose that the program commits 20, and then seeks back to 10. The confirmation must not mark 10 to 19 as handled again.
+        if self.has_sought_since(id) {
+            return;
         }
+        let Some(confirmed) = self.position.confirm_commit(position) else { return };
+        // A commit below the rewind target has one of two meanings. Usually, it covers the records from before a seek forward, and a rewind
+        // must not undo that seek. But if the program has already reached the target, and has then named a lower offset, it wants to go back.
+        let progress = self.mode.progress();
+        let is_below_target = offset_of(progress.handled()) < offset_of(self.position.rewind_target);
+        self.position.rewind_target = if is_below_target && !progress.is_seek_ahead() {
+            Some(confirmed)
+        } else {
+            later(Some(confirmed), self.position.rewind_target)
+        };
+        self.apply(OffsetEvent::CommitConfirmed(confirmed));
     }
 
     /// A transaction has committed a position that it took when `id` was the newest id. Returns the seek that has waited for this.
+    ///
+    /// This happens in other modes too, if the program adds its offsets to a transaction of its own.
     pub(super) fn transaction_committed(
         &mut self,
         position: FetchPosition,
         topic_id: Uuid,
         id: FetchId,
     ) -> Option<StartAt> {
-        // A partition without records in the transaction may have had a seek or a reset meanwhile, which a rewind must not undo.
-        let is_reset = self.uncommitted().is_none() && offset_of(self.position) != Some(position.offset);
-        if !self.has_sought_since(id) && !is_reset {
+        // A transaction also commits partitions of which it has no records, such as a start. Nothing holds those still while the commit is
+        // in flight. If a seek or a reset has moved one meanwhile, the commit must not become its rewind target.
+        let was_reset =
+            self.uncommitted().is_none() && offset_of(self.position.next) != Some(position.offset);
+        if !self.has_sought_since(id) && !was_reset {
             self.commit_sent(position, topic_id);
             self.batch_ended();
         }
         self.commit_confirmed(position, topic_id, id);
-        self.deferred_seek.take_if(|_| self.work_end.is_none())
-    }
-
-    /// The program has committed or dropped the batch of a transaction. Its records are no longer being processed, so a seek may skip them.
-    pub(super) fn batch_ended(&mut self) {
-        if self.handling == Handling::Transaction {
-            self.work_end = None;
-        }
-    }
-
-    /// The assignment has ended. Returns the position if there are uncommitted records, which the next owner gets again.
-    /// With librdkafka, the hook of a lost partition also sees a position that is committed.
-    pub(super) fn revoked(&self) -> Option<i64> {
-        if self.handling.is_librdkafka() { self.delivered() } else { offset_of(self.uncommitted()) }
-    }
-
-    fn is_in_transaction(&self) -> bool {
-        self.handling == Handling::Transaction && self.work_end.is_some()
-    }
-
-    fn start_at(&mut self, id: FetchId, start: Option<FetchPosition>) {
-        (self.origin.seek, self.origin.delivered_topic_id) = (id, None);
-        (self.position, self.restart, self.sent, self.deferred_seek) = (start, start, None, None);
-        self.catch_up();
-    }
-
-    fn finish_work_before(&mut self, position: FetchPosition) {
-        self.handled = later(Some(position), self.handled);
-        if self.work_end.take_if(|end| *end <= position.offset).is_some() {
-            self.catch_up();
-        } else {
-            self.note_end_of_skip();
-        }
-    }
-
-    /// Moves `handled` over the offsets that the program has never received. This is the only place that does so, and it waits until no
-    /// record is in work (invariants 2 and 4).
-    fn catch_up(&mut self) {
-        self.note_end_of_skip();
-        // Suppose that records 0 to 9 are followed by a transaction marker at 10. Once record 9 is handled, the commit must be 11, or the
-        // group would show a lag of 1 forever. But while record 9 is in work, a commit of 11 would skip it after a crash.
-        //
-        // A program that stores its offsets expects commits to contain only what it has stored. If it has stored 300 and seeks to 700,
-        // `is_skipping` therefore keeps the commit at 300 until it stores a record from after the seek (behaviour consumer_82).
-        let follows_position = match self.handling {
-            Handling::NextPoll => true,
-            Handling::Store | Handling::Processor => !self.is_skipping,
-            Handling::Transaction | Handling::Librdkafka { .. } => false,
-        };
-        if follows_position && self.work_end.is_none() {
-            self.handled = later(self.position, self.handled);
-            self.note_end_of_skip();
-        }
-    }
-
-    fn note_end_of_skip(&mut self) {
-        if self.position.is_some() && offset_of(self.handled) >= offset_of(self.restart) {
-            self.is_skipping = false;
-        }
-    }
-
-    /// Makes sure that no record from this position on counts as handled.
-    fn take_back_from(&mut self, position: FetchPosition) {
-        self.sent = self.sent.map(|sent| earlier(sent, position));
-        if offset_of(self.handled) > Some(position.offset) {
-            // With librdkafka, a seek alone never lowers the group's offset.
-            let is_committed = self.handling.is_librdkafka() && self.committed >= Some(position.offset);
-            self.handled = (!is_committed).then_some(position);
-            self.metadata.clear();
+        match &mut self.mode {
+            Mode::Transaction(transaction) => transaction.take_due_seek(),
+            _ => None,
         }
     }
 }
 
 /// What to commit.
 impl PartitionOffsets {
-    /// Returns the position up to which the program has declared its records as handled, including by a commit that is still in flight.
+    /// Returns the position up to which the program has declared its records as handled.
     pub(super) fn committable(&self) -> Option<FetchPosition> {
-        match (self.sent, self.position) {
-            (Some(sent), Some(position)) if !self.handling.is_librdkafka() => {
-                later(Some(earlier(sent, position)), self.handled_position())
-            }
-            _ => self.handled_position(),
+        match &self.mode {
+            Mode::Librdkafka(mode) => mode.progress.handled(),
+            mode => mode.progress().committable(&self.position),
         }
     }
 
-    /// Returns what a commit covers if the reader of the partition makes it. Unless it stores offsets, that includes its last poll.
+    /// Returns what a commit covers if the reader of the partition makes it.
     pub(super) fn committable_by_reader(&self) -> Option<FetchPosition> {
-        if self.handling == Handling::NextPoll { self.position } else { self.committable() }
+        match self.mode {
+            // The commit itself declares the last poll as handled.
+            Mode::NextPoll(_) => self.position.next,
+            _ => self.committable(),
+        }
     }
 
-    /// Returns the stored offset with its metadata, for librdkafka's commits. It must not undo a higher commit of the program, unless the
-    /// partition has since moved back to before that commit, or the assignment ends.
+    /// Returns the stored offset with its metadata, if librdkafka would commit it on this occasion.
     pub(super) fn stored_offset(&self, occasion: CommitTrigger) -> Option<(FetchPosition, &str)> {
-        let stored = self.handled?;
-        let has_gone_back = self.restart.is_some() && offset_of(self.restart) < self.committed;
-        let is_included = match (occasion, Some(stored.offset).cmp(&self.committed)) {
-            (CommitTrigger::Unassignment, _) | (_, Ordering::Greater) => true,
-            (_, Ordering::Equal) => occasion == CommitTrigger::Call,
-            (_, Ordering::Less) => has_gone_back,
-        };
-        is_included.then_some((stored, &self.metadata))
+        match &self.mode {
+            Mode::Librdkafka(mode) => mode.offset_to_commit(occasion, &self.position),
+            _ => None,
+        }
     }
 
-    /// Returns where to fetch the undelivered records again, unless the start is still being looked up.
-    pub(super) fn resumption(&self) -> Option<FetchStart> {
-        Some(FetchStart::Resume(self.position?, self.origin.topic_id))
-    }
-
-    /// Returns the position, if it has moved since the last commit or seek, or if a seek waits for its commit.
+    /// Returns the position if a rewind would change something: it has moved since the last commit or seek, or a seek waits for its commit.
     pub(super) fn uncommitted(&self) -> Option<FetchPosition> {
-        let has_moved = offset_of(self.position) != offset_of(self.restart);
-        self.position.filter(|_| has_moved || self.deferred_seek.is_some())
+        let has_moved = offset_of(self.position.next) != offset_of(self.position.rewind_target);
+        if has_moved || self.deferred_seek().is_some() { self.position.next } else { None }
     }
 
     /// Returns a start that a transaction must commit although it has no record, because the next member would start elsewhere.
@@ -434,63 +412,70 @@ impl PartitionOffsets {
     /// That is so after a seek, and if auto.offset.reset depends on the time (behaviour transactions_80). With `latest`, the next member
     /// would start later, and skip the records in between.
     pub(super) fn unsaved_start(&self, reset_depends_on_time: bool) -> Option<FetchPosition> {
-        let is_sought = self.handling == Handling::Transaction && self.is_skipping;
-        let must_save = (reset_depends_on_time || is_sought) && self.uncommitted().is_none();
-        self.position.filter(|position| must_save && self.committed != Some(position.offset))
+        let is_after_seek = matches!(&self.mode, Mode::Transaction(mode) if mode.progress.is_seek_ahead());
+        let is_at_start = self.uncommitted().is_none();
+        let must_save =
+            (is_after_seek || reset_depends_on_time) && is_at_start && !self.position.is_committed();
+        if must_save { self.position.next } else { None }
     }
 
     /// Returns the position if the group already has it. Transactions commit it again from time to time (behaviour transactions_82): with
     /// KIP-848, and for a group without members, an offset expires offsets.retention.minutes after its commit, however active the consumer
     /// is.
     pub(super) fn renewable(&self) -> Option<FetchPosition> {
-        self.position
-            .filter(|position| self.uncommitted().is_none() && self.committed == Some(position.offset))
-    }
-
-    /// Returns `handled` without the records that a seek back will deliver again.
-    fn handled_position(&self) -> Option<FetchPosition> {
-        match later(self.position, self.restart) {
-            Some(limit) if !self.handling.is_librdkafka() => Some(earlier(self.handled?, limit)),
-            _ => self.handled,
-        }
+        if self.uncommitted().is_none() && self.position.is_committed() { self.position.next } else { None }
     }
 }
 
 /// The position, and the origin of records.
 impl PartitionOffsets {
+    /// Returns the next record to deliver, unless the start is still being looked up.
     pub(super) fn position(&self) -> Option<FetchPosition> {
-        self.position
+        self.position.next
     }
 
-    /// Returns the position, if a poll has moved it since the last seek.
+    /// Returns where to fetch the undelivered records again, unless the start is still being looked up.
+    pub(super) fn resumption(&self) -> Option<FetchStart> {
+        Some(FetchStart::Resume(self.position.next?, self.origin.topic_id))
+    }
+
+    /// Returns the position, if a poll of the present topic has moved it since the last seek.
     pub(super) fn delivered(&self) -> Option<i64> {
-        offset_of(self.position)
-            .filter(|_| self.origin.delivered_topic_id.is_some_and(|id| self.is_of_topic(id)))
+        if self.origin.has_delivered() { offset_of(self.position.next) } else { None }
     }
 
     /// Returns where the records of the last poll begin, if the next poll would declare them as handled.
     pub(super) fn poll_in_work(&self) -> Option<FetchPosition> {
-        let first = self.committable()?;
-        (self.handling == Handling::NextPoll && Some(first.offset) < self.work_end).then_some(first)
+        match &self.mode {
+            Mode::NextPoll(mode) => mode.poll_in_work(&self.position),
+            _ => None,
+        }
     }
 
     pub(super) fn committed(&self) -> Option<i64> {
-        self.committed
+        self.position.committed
     }
 
+    /// Returns the seek that takes effect if the open transaction commits.
     pub(super) fn deferred_seek(&self) -> Option<StartAt> {
-        self.deferred_seek
+        match &self.mode {
+            Mode::Transaction(transaction) => transaction.deferred_seek,
+            _ => None,
+        }
+    }
+
+    fn has_open_batch(&self) -> bool {
+        matches!(&self.mode, Mode::Transaction(transaction) if transaction.has_open_batch())
     }
 
     /// Returns the origin of the records that are delivered now.
     pub(super) fn origin(&self) -> RecordOrigin {
-        let (truncation, _) = self.origin.truncation.unwrap_or_default();
-        RecordOrigin { topic_id: self.origin.topic_id, id: self.origin.seek.max(truncation) }
+        self.origin.current()
     }
 
     /// Whether a record is from this assignment.
     pub(super) fn owns(&self, origin: RecordOrigin) -> bool {
-        !origin.is_known() || (self.origin.assignment..=self.origin().id).contains(&origin.id)
+        self.origin.owns(origin)
     }
 
     pub(super) fn is_owned_since(&self, id: FetchId) -> bool {
@@ -503,30 +488,18 @@ impl PartitionOffsets {
 
     /// Whether the offsets can belong to this topic.
     pub(super) fn is_of_topic(&self, topic_id: Uuid) -> bool {
-        self.origin.topic_id == topic_id || self.origin.topic_id.is_zero() || topic_id.is_zero()
+        self.origin.is_of_topic(topic_id)
     }
 
-    /// Returns the id of the topic that an offset belongs to. A plain offset without a record belongs to the topic of the last delivery,
-    /// unless it equals the current position.
+    /// Returns the id of the topic that an offset belongs to.
     pub(super) fn topic_id_of(&self, offset: i64, origin: RecordOrigin) -> Uuid {
-        match self.origin.delivered_topic_id {
-            _ if !origin.topic_id.is_zero() => origin.topic_id,
-            Some(delivered) if !delivered.is_zero() && offset_of(self.position) != Some(offset) => delivered,
-            _ => self.origin.topic_id,
+        if !origin.topic_id.is_zero() {
+            origin.topic_id
+        } else if offset_of(self.position.next) == Some(offset) {
+            self.origin.topic_id
+        } else {
+            // The program has computed a plain offset from a record. If the topic was recreated since, it is an offset of the old one.
+            self.origin.last_delivered_topic_id()
         }
     }
-}
-
-fn offset_of(position: Option<FetchPosition>) -> Option<i64> {
-    Some(position?.offset)
-}
-
-/// Returns the lower position, or the first of two at the same offset.
-fn earlier(first: FetchPosition, second: FetchPosition) -> FetchPosition {
-    if second.offset < first.offset { second } else { first }
-}
-
-/// Returns the higher position that is known, or the first of two at the same offset.
-fn later(first: Option<FetchPosition>, second: Option<FetchPosition>) -> Option<FetchPosition> {
-    if offset_of(second) > offset_of(first) { second } else { first }
 }

@@ -1,4 +1,8 @@
-//! Runs all short sequences of events against a naive model, which keeps the state of each single offset.
+//! Plays all short histories of a program, and checks after each step what we promise to that program.
+//!
+//! The judge is written from the book, and knows nothing of how [`PartitionOffsets`] works. It keeps only facts that the program can see for
+//! itself: which records it has received, which of them it has declared as handled, and which offsets it has asked for. It does not predict
+//! the commit. Each [`Promise`] bounds it from one side, so an implementation that never commits fails just as one that commits too much.
 //!
 //! The search is breadth first and merges equal states, so a failure prints a shortest history.
 
@@ -6,342 +10,549 @@ use std::collections::HashSet;
 
 use super::*;
 
-const EVENTS_MAX: usize = 6;
+const STEPS_MAX: usize = 6;
 /// The log has the offsets 0 to 5. The group has committed 1, and offset 2 is a transaction marker.
 const LOG_END: i64 = 6;
 const FIRST_COMMIT: i64 = 1;
 const MARKER: i64 = 2;
 
-#[derive(Clone, Copy, Debug)]
-enum Event {
-    /// The partition is revoked, and assigned again.
-    Assigned(StartAt),
-    /// A poll passes this many offsets.
-    Polled(i64),
-    Handled,
-    /// The program stores the oldest record that it holds, which may be from before any other event.
-    Stored,
-    Sought(StartAt),
-    /// This also ends the lookup of a seek.
-    Reset(i64),
-    Rewound,
-    /// The first record of the last poll cannot be decoded.
-    Stopped,
-    /// The program commits this offset, or else what it has handled.
-    CommitSent(Option<i64>),
-    /// The oldest commit succeeds. A commit that fails is one that is never confirmed.
-    CommitConfirmed,
-    TopicReplaced,
+/// What a history can break.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Promise {
+    /// The next record is the one after the last poll, or the one that a seek, a reset or the group's commit has chosen.
+    ReadingContinuesWhereExpected,
+    NoCommitPassesAnUnhandledRecord,
+    /// This includes the records that a seek back will deliver again.
+    NoCommitPassesAnUndeliveredRecord,
+    /// With stored offsets, no commit jumps over the range that a seek has skipped until a later record is stored.
+    SeekStoresNothing,
+    /// When the program commits a lower offset, auto-commit does not undo that at once.
+    LowerCommitTakesEffect,
+    /// Auto-commit does not fall back behind what the program has just declared as handled.
+    DeclaredRecordsAreCommitted,
+    /// A program that has handled everything has no lag, even if the log ends with a marker.
+    IdleProgramHasNoLag,
+    /// Whatever has happened, commits move again when the program handles another record.
+    CommitsResume,
+    RewindRedeliversUnhandledRecords,
+    /// A rewind undoes neither a seek nor a committed transaction.
+    RewindGoesNoFurtherThanNeeded,
+    /// A seek during a transaction takes effect when that commits, and not otherwise.
+    SeekIsPartOfItsTransaction,
+    /// A transaction commits the offsets of the records whose results it contains. Otherwise they would be processed twice.
+    TransactionCoversItsRecords,
+    /// With librdkafka, a commit contains the last stored offset, or a lower one if the position has moved back since.
+    OnlyStoredOffsetsAreCommitted,
 }
 
-const EVENTS: [Event; 18] = [
-    Event::Assigned(StartAt::Committed),
-    Event::Assigned(StartAt::Offset(3)),
-    Event::Polled(1),
-    Event::Polled(2),
-    Event::Handled,
-    Event::Stored,
-    Event::Sought(StartAt::Offset(0)),
-    Event::Sought(StartAt::Offset(4)),
-    Event::Sought(StartAt::End),
-    Event::Reset(0),
-    Event::Reset(5),
-    Event::Rewound,
-    Event::Stopped,
-    Event::CommitSent(None),
-    Event::CommitSent(Some(0)),
-    Event::CommitSent(Some(4)),
-    Event::CommitConfirmed,
-    Event::TopicReplaced,
+type Verdict = Result<(), Promise>;
+
+fn require(holds: bool, promise: Promise) -> Verdict {
+    if holds { Ok(()) } else { Err(promise) }
+}
+
+/// Something that the program, the driver or the cluster does.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// The partition is revoked, and assigned again.
+    Assign(StartAt),
+    /// A poll passes this many offsets.
+    Poll(i64),
+    /// The program asks for more records. In a transaction, it drops its batch.
+    PollAgain,
+    /// The program stores the last record of the oldest poll that it holds, which may be from before any other step.
+    StoreOldest,
+    StoreNewest,
+    Seek(StartAt),
+    /// This also ends the lookup of a seek. A reset to an earlier offset means that the log was truncated.
+    Reset(i64),
+    /// In a transaction, this is an abort.
+    Rewind,
+    /// The first record of the last poll cannot be decoded.
+    Stop,
+    Commit,
+    CommitOffset(i64),
+    /// The oldest commit succeeds. A commit that fails is one that is never confirmed.
+    ConfirmCommit,
+    RecreateTopic,
+}
+
+const STEPS: [Step; 19] = [
+    Step::Assign(StartAt::Committed),
+    Step::Assign(StartAt::Offset(3)),
+    Step::Poll(1),
+    Step::Poll(2),
+    Step::PollAgain,
+    Step::StoreOldest,
+    Step::StoreNewest,
+    Step::Seek(StartAt::Offset(0)),
+    Step::Seek(StartAt::Offset(4)),
+    Step::Seek(StartAt::End),
+    Step::Reset(0),
+    Step::Reset(5),
+    Step::Rewind,
+    Step::Stop,
+    Step::Commit,
+    Step::CommitOffset(0),
+    Step::CommitOffset(4),
+    Step::ConfirmCommit,
+    Step::RecreateTopic,
 ];
 
-/// Returns the set of the records before an offset, with one bit for each.
-fn before(offset: i64) -> u8 {
+/// A set of records, with one bit for each offset.
+type Records = u8;
+
+fn records_before(offset: i64) -> Records {
     ((1 << offset) - 1) & !(1 << MARKER)
 }
 
-/// The offset after a record, or that of a commit, with the topic and the newest id at its time.
-type Dated = (i64, Uuid, FetchId);
+fn records_between(from: i64, end: i64) -> Records {
+    records_before(end) & !records_before(from)
+}
 
-/// What the program has done in the current assignment and topic.
+/// What the program knows about the present assignment and topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Model {
-    position: Option<i64>,
-    /// The records that were handled or skipped since their last delivery.
-    done: u8,
-    in_work: u8,
-    /// The records before the offsets that the program has named in commits.
-    named: u8,
-    /// The records that the program must still declare as handled before commits are required to reach the position.
-    owed: u8,
-    /// Whether the program has chosen a start or committed a lower offset, and has declared nothing as handled since.
-    is_held_back: bool,
-    /// The target of the last seek, until a reset or a named commit moves to an earlier offset.
+struct Knowledge {
+    /// The offset of the next record that it expects. None while a seek is being looked up.
+    expected: Option<i64>,
+    /// The records that it has received, and has not declared as handled since.
+    unhandled: Records,
+    /// The records that it has received since its last seek or rewind. A rewind owes it only these, because it has left the others itself.
+    received_since_seek: Records,
+    /// The highest offset that it has named in a commit, unless it has gone back since. It takes the responsibility for all earlier records.
+    named: Option<i64>,
+    /// The lowest offset that it, or a reset, has asked for since the last seek, that seek included, or since its last transaction.
+    lowest_wanted: i64,
+    /// The target of the last seek or of the assignment, if the program has chosen one.
     seek_target: Option<i64>,
-    /// The start of the last poll, until the next event.
-    last_poll: Option<i64>,
-    /// In transactions: where an abort returns to, and the seek that waits for the commit.
-    abort_to: Option<i64>,
+    /// The highest offset that it has stored or committed, or that a commit could have contained before the present step.
+    furthest_declared: Option<i64>,
+    /// Whether it has only polled, handled and committed what it has received, without choosing an offset or rewinding.
+    is_plain_reader: bool,
+    /// With librdkafka: the offset that it has stored last, and the lowest one that the position has moved to since.
+    last_store: Option<(i64, i64)>,
+    /// Whether it has received records since it has last asked for more, or since its last transaction has ended.
+    has_open_poll: bool,
+    /// The seek that it has made during a transaction.
     waiting_seek: Option<StartAt>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+/// The last record of a poll, which the program keeps in order to store it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct HeldRecord {
+    end: i64,
+    topic_id: Uuid,
+    id: FetchId,
+    /// The records that storing it declares as handled: the earlier ones, unless they were replaced since.
+    declares: Records,
+    /// False after a new assignment, or if the topic was recreated.
+    is_owned: bool,
+    /// False after any step that has chosen another position.
+    is_current: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct CommitInFlight {
+    offset: i64,
+    topic_id: Uuid,
+    last_id: FetchId,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
+    handling: Handling,
     offsets: PartitionOffsets,
-    model: Model,
-    assignment: FetchId,
     last_id: FetchId,
     topic_id: Uuid,
     group_offset: i64,
-    held_records: Vec<Dated>,
-    /// Held records whose offsets now belong to other records.
-    truncated_records: Vec<Dated>,
-    commits: Vec<Dated>,
+    commits: Vec<CommitInFlight>,
+    program: Knowledge,
+    held: Vec<HeldRecord>,
+    /// Where the last poll began, until the next step.
+    last_poll: Option<i64>,
 }
 
+/// The steps. Each one calls the code under test, notes what the program knows, and checks the promises about that step.
 impl World {
     fn new(handling: Handling) -> Self {
-        let mut world = Self { topic_id: Uuid([1; 16]), group_offset: FIRST_COMMIT, ..Self::default() };
-        world.offsets.converted(handling);
+        let topic_id = Uuid([1; 16]);
+        let mut world = Self {
+            handling,
+            offsets: PartitionOffsets::assigned(handling, FetchId::default(), StartAt::Committed, topic_id),
+            last_id: FetchId::default(),
+            topic_id,
+            group_offset: FIRST_COMMIT,
+            commits: Vec::new(),
+            program: Knowledge::default(),
+            held: Vec::new(),
+            last_poll: None,
+        };
         world.assign(StartAt::Committed);
         world
     }
 
-    /// Returns None if the event cannot happen now.
-    fn apply(&mut self, event: Event) -> Option<()> {
-        let (handling, last_poll) = (self.offsets.handling, self.model.last_poll.take());
-        match (event, handling) {
-            (Event::Assigned(start), _) => self.assign(start),
-            (Event::Polled(count), _) => self.poll(count)?,
-            (Event::Handled, Handling::Transaction) => {
-                self.offsets.batch_ended();
-                self.model.in_work = 0;
-            }
-            (Event::Handled, _) => {
-                self.offsets.handled();
-                if handling == Handling::NextPoll {
-                    self.model.done |= std::mem::take(&mut self.model.in_work);
-                    (self.model.owed, self.model.is_held_back) = (0, false);
-                }
-            }
-            (Event::Stored, _) => self.store()?,
-            (Event::Sought(start), _) => {
-                if self.offsets.seek_requested(start) {
-                    self.seek(start);
-                } else {
-                    self.model.waiting_seek = Some(start);
-                }
-            }
-            (Event::Reset(offset), _) => {
-                self.offsets.reset(FetchPosition::new(offset), &mut self.last_id);
-                if Some(offset) < self.model.position {
-                    self.truncated_records.extend(self.held_records.iter().filter(|(end, ..)| *end > offset));
-                }
-                let model = &mut self.model;
-                model.seek_target = model.seek_target.min(Some(offset));
-                if model.abort_to == model.position && model.in_work == 0 || model.abort_to > Some(offset) {
-                    model.abort_to = Some(offset);
-                }
-                (model.position, model.done) = (Some(offset), model.done | before(offset));
-            }
-            (Event::Rewound, Handling::Librdkafka { .. })
-            | (Event::CommitSent(Some(_)), Handling::Transaction | Handling::Processor) => return None,
-            (Event::Rewound, _) => self.rewind(),
-            (Event::Stopped, _) => {
-                self.offsets.stopped(FetchPosition::new(last_poll?));
-                self.model.position = last_poll;
-                self.model.in_work &= before(last_poll?);
-            }
-            (Event::CommitSent(_), Handling::Transaction) => self.commit_transaction()?,
-            (Event::CommitSent(named), _) => self.send_commit(named)?,
-            (Event::CommitConfirmed, _) => {
-                let (offset, topic_id, id) = take_first(&mut self.commits)?;
-                self.offsets.commit_confirmed(FetchPosition::new(offset), topic_id, id);
-                if topic_id == self.topic_id {
-                    self.group_offset = offset;
-                }
-            }
-            (Event::TopicReplaced, _) => {
-                (self.topic_id, self.group_offset) = (Uuid([self.topic_id.0[0] + 1; 16]), 0);
-                self.offsets.topic_found(self.topic_id, Some(FetchPosition::new(0)));
-                let Model { is_held_back, waiting_seek, .. } = self.model;
-                self.model = Model {
-                    position: Some(0),
-                    abort_to: Some(0),
-                    is_held_back,
-                    waiting_seek,
-                    ..Model::default()
-                };
-            }
+    /// Whether the API offers this step now.
+    fn allows(&self, step: Step) -> bool {
+        match step {
+            Step::Poll(count) => self.program.expected.is_some_and(|from| from + count <= LOG_END),
+            Step::StoreOldest => !self.held.is_empty(),
+            Step::StoreNewest => self.held.len() > 1,
+            Step::Rewind => !self.handling.is_librdkafka(),
+            Step::Stop => self.last_poll.is_some(),
+            Step::CommitOffset(_) => !matches!(self.handling, Handling::Transaction | Handling::Processor),
+            Step::ConfirmCommit => !self.commits.is_empty(),
+            _ => true,
         }
-        Some(())
+    }
+
+    fn take(&mut self, step: Step) -> Verdict {
+        let last_poll = self.last_poll.take();
+        self.program.furthest_declared = self.program.furthest_declared.max(self.auto_commit());
+        match step {
+            Step::Assign(start) => self.assign(start),
+            Step::Poll(count) => self.poll(count),
+            Step::PollAgain => self.poll_again()?,
+            Step::StoreOldest => self.store(0)?,
+            Step::StoreNewest => self.store(self.held.len() - 1)?,
+            Step::Seek(start) => self.request_seek(start)?,
+            Step::Reset(offset) => self.reset(offset),
+            Step::Rewind => self.rewind()?,
+            Step::Stop => self.stop(last_poll.expect("the last step was a poll")),
+            Step::Commit if self.handling == Handling::Transaction => self.commit_transaction()?,
+            Step::Commit => self.commit()?,
+            Step::CommitOffset(offset) => self.commit_offset(offset)?,
+            Step::ConfirmCommit => self.confirm_commit(),
+            Step::RecreateTopic => self.recreate_topic(),
+        }
+        self.check_state()
     }
 
     fn assign(&mut self, start: StartAt) {
-        self.assignment = self.last_id.advance();
         self.offsets =
-            PartitionOffsets::assigned(self.offsets.handling, self.assignment, start, self.topic_id);
-        if self.offsets.position().is_none() {
+            PartitionOffsets::assigned(self.handling, self.last_id.advance(), start, self.topic_id);
+        if start == StartAt::Committed {
             self.offsets.commit_fetched(Some(self.group_offset));
             self.offsets.reset(FetchPosition::new(self.group_offset), &mut self.last_id);
         }
-        let offset = start.offset().unwrap_or(self.group_offset);
-        let is_held_back = start != StartAt::Committed && self.offsets.handling.stores_offsets();
-        self.model = Model {
-            position: Some(offset),
-            abort_to: Some(offset),
-            done: before(offset),
-            is_held_back,
-            ..Model::default()
-        };
+        self.start_afresh(start.offset().unwrap_or(self.group_offset));
+        self.program.seek_target = start.offset();
+        self.program.is_plain_reader = start == StartAt::Committed;
     }
 
-    fn poll(&mut self, count: i64) -> Option<()> {
-        let from = self.model.position.filter(|from| from + count <= LOG_END)?;
-        let (end, model) = (from + count, &mut self.model);
+    fn recreate_topic(&mut self) {
+        self.topic_id = Uuid([self.topic_id.0[0] + 1; 16]);
+        self.group_offset = 0;
+        self.offsets.topic_found(self.topic_id, Some(FetchPosition::new(0)));
+        let Knowledge { is_plain_reader, waiting_seek, .. } = self.program;
+        self.start_afresh(0);
+        self.program.is_plain_reader = is_plain_reader;
+        self.program.waiting_seek = waiting_seek;
+    }
+
+    fn start_afresh(&mut self, start: i64) {
+        self.program = Knowledge { expected: Some(start), lowest_wanted: start, ..Knowledge::default() };
+        for record in &mut self.held {
+            *record = HeldRecord { declares: 0, is_owned: false, is_current: false, ..*record };
+        }
+    }
+
+    fn poll(&mut self, count: i64) {
+        let from = self.program.expected.expect("the position is known");
+        let end = from + count;
         let records_end = (from..end).rfind(|offset| *offset != MARKER).map(|last| last + 1);
         self.offsets.polled(FetchPosition::new(end), records_end);
-        let records = before(end) & !before(from);
-        (model.position, model.last_poll) = (Some(end), Some(from));
-        if self.offsets.handling == (Handling::Librdkafka { stores_on_delivery: true }) {
-            model.done |= records;
-            return Some(());
+        self.last_poll = Some(from);
+        self.program.expected = Some(end);
+        self.program.unhandled |= records_between(from.max(self.program.named.unwrap_or(0)), end);
+        self.program.received_since_seek |= records_between(from, end);
+        self.program.has_open_poll |= records_end.is_some();
+
+        match (self.handling, records_end) {
+            (Handling::NextPoll | Handling::Transaction, _) => {}
+            (Handling::Librdkafka { stores_on_delivery: true }, _) => {
+                self.program.last_store = Some((end, end))
+            }
+            (_, None) => {}
+            (_, Some(end)) => {
+                let RecordOrigin { topic_id, id } = self.offsets.origin();
+                let declares = records_before(end);
+                self.held.push(HeldRecord { end, topic_id, id, declares, is_owned: true, is_current: true });
+            }
         }
-        (model.done, model.in_work, model.owed) =
-            (model.done & !records, model.in_work | records, model.owed | records);
-        if self.offsets.handling.stores_offsets() {
-            let RecordOrigin { topic_id, id } = self.offsets.origin();
-            self.held_records.extend(records_end.map(|end| (end, topic_id, id)));
-        }
-        Some(())
     }
 
-    fn store(&mut self) -> Option<()> {
-        let (end, topic_id, id) = take_first(&mut self.held_records)?;
-        self.offsets.stored(FetchPosition::new(end), "", RecordOrigin { topic_id, id });
-        let model = &mut self.model;
-        // librdkafka stores whichever offset the program names.
-        let is_truncated =
-            self.truncated_records.contains(&(end, topic_id, id)) && !self.offsets.handling.is_librdkafka();
-        if topic_id == self.topic_id && id >= self.assignment && !is_truncated {
-            (model.done, model.in_work) = (model.done | before(end), model.in_work & !before(end));
-            if self.offsets.handling.is_librdkafka() {
-                model.named |= before(end);
-            }
-            if id == self.last_id && Some(end) <= model.position {
-                model.owed &= !before(end);
-                model.is_held_back &= model.named != 0 || model.position.map(before) != Some(before(end));
-            }
+    fn poll_again(&mut self) -> Verdict {
+        self.offsets.handled();
+        self.offsets.batch_ended();
+        self.program.has_open_poll = false;
+        if self.handling != Handling::NextPoll {
+            return Ok(());
         }
-        Some(())
+        self.program.unhandled = 0;
+        require(self.auto_commit() >= self.program.expected, Promise::DeclaredRecordsAreCommitted)
+    }
+
+    fn store(&mut self, index: usize) -> Verdict {
+        let HeldRecord { end, topic_id, id, declares, is_owned, is_current } = self.held.remove(index);
+        self.offsets.stored(FetchPosition::new(end), "", RecordOrigin { topic_id, id });
+        self.program.unhandled &= !declares;
+        if is_owned {
+            self.program.last_store = Some((end, end));
+            self.program.furthest_declared = self.program.furthest_declared.max(Some(end));
+        }
+        require(!is_current || self.auto_commit() >= Some(end), Promise::DeclaredRecordsAreCommitted)
+    }
+
+    fn request_seek(&mut self, start: StartAt) -> Verdict {
+        let holds_batch = self.handling == Handling::Transaction && self.program.has_open_poll;
+        let takes_effect = self.offsets.seek_requested(start);
+        // If all records of the batch were truncated away or could not be decoded, both answers are harmless.
+        let is_right = if takes_effect { !holds_batch || self.program.unhandled == 0 } else { holds_batch };
+        if takes_effect {
+            self.seek(start);
+        } else {
+            self.program.waiting_seek = Some(start);
+        }
+        require(is_right, Promise::SeekIsPartOfItsTransaction)
     }
 
     fn seek(&mut self, start: StartAt) {
         self.offsets.sought(self.last_id.advance(), start, self.topic_id);
-        let model = &mut self.model;
-        // In a transaction, the records in work that an abort would not deliver again are lost. `check` finds them.
-        (model.position, model.abort_to, model.waiting_seek) = (start.offset(), start.offset(), None);
-        model.seek_target = start.offset();
-        model.done |= before(start.offset().unwrap_or(LOG_END));
-        model.is_held_back |= self.offsets.handling.stores_offsets();
-    }
-
-    fn rewind(&mut self) {
-        let handling = self.offsets.handling;
-        self.offsets.rewound(self.last_id.advance(), handling == Handling::Processor);
-        let model = &mut self.model;
-        // Outside transactions, any position is correct as long as it skips no unhandled record.
-        model.position = if handling == Handling::Transaction {
-            model.abort_to
-        } else {
-            offset_of(self.offsets.position())
-        };
-        if !handling.stores_offsets() {
-            (model.in_work, model.owed, model.waiting_seek) = (0, 0, None);
+        let target = start.offset().unwrap_or(LOG_END);
+        self.note_jump(target);
+        self.program.expected = start.offset();
+        self.program.seek_target = Some(target);
+        self.program.lowest_wanted = target;
+        self.program.received_since_seek = 0;
+        self.program.is_plain_reader = false;
+        self.program.waiting_seek = None;
+        self.program.named = self.program.named.min(Some(target));
+        if self.handling == Handling::Transaction {
+            // The program has dropped its batch, and has chosen to go on elsewhere.
+            self.program.unhandled = 0;
         }
     }
 
-    fn send_commit(&mut self, named: Option<i64>) -> Option<()> {
-        let offset = named.or(offset_of(self.offsets.committable_by_reader()))?;
-        let model = &mut self.model;
-        if named.is_some() {
-            model.seek_target = model.seek_target.min(named);
-            (model.named, model.is_held_back) = (model.named | before(offset), true);
-        } else if self.offsets.handling == Handling::NextPoll {
-            model.done |= std::mem::take(&mut model.in_work);
+    fn reset(&mut self, offset: i64) {
+        self.offsets.reset(FetchPosition::new(offset), &mut self.last_id);
+        if offset < self.program.expected.unwrap_or(LOG_END) {
+            self.program.named = self.program.named.min(Some(offset));
         }
+        if Some(offset) < self.program.expected {
+            // A limit that `StoreMode` documents: storing a truncated record is ignored, so the program does not count as idle.
+            if self.held.iter().any(|record| record.is_owned && record.end > offset) {
+                self.program.is_plain_reader = false;
+            }
+            // The truncated records are gone, so they need no handling, and they say nothing about their successors.
+            self.program.unhandled &= records_before(offset);
+            self.held.iter_mut().for_each(|record| record.declares &= records_before(offset));
+        }
+        self.note_jump(offset);
+        self.program.expected = Some(offset);
+        self.program.seek_target = self.program.seek_target.min(Some(offset));
+    }
+
+    fn stop(&mut self, offset: i64) {
+        self.offsets.stopped(FetchPosition::new(offset));
+        let has_records =
+            records_between(offset, self.program.expected.expect("the last step was a poll")) != 0;
+
+        self.note_jump(offset);
+        self.program.expected = Some(offset);
+        self.program.unhandled &= records_before(offset);
+        // The program has never seen a record of that poll, so it cannot store one.
+        if has_records {
+            self.held.pop();
+        }
+
+        self.program.is_plain_reader = false;
+    }
+
+    /// Notes that the position has moved to this offset without a poll.
+    fn note_jump(&mut self, offset: i64) {
+        self.program.lowest_wanted = self.program.lowest_wanted.min(offset);
+        if let Some((_, lowest)) = &mut self.program.last_store {
+            *lowest = offset.min(*lowest);
+        }
+        self.held.iter_mut().for_each(|record| record.is_current = false);
+    }
+
+    fn rewind(&mut self) -> Verdict {
+        // A processor always has auto-commit, so its rewinds cover that case.
+        self.offsets.rewound(self.last_id.advance(), self.handling == Handling::Processor);
+        let program = &mut self.program;
+        // While a seek is being looked up, the position must stay unknown.
+        if let (Some(from), Some(to)) = (program.expected, offset_of(self.offsets.position())) {
+            let wanted = (program.unhandled & program.received_since_seek) | records_between(from, LOG_END);
+            let passed = records_between(program.named.unwrap_or(0), to);
+            require(passed & wanted == 0, Promise::RewindRedeliversUnhandledRecords)?;
+            require(to >= program.lowest_wanted, Promise::RewindGoesNoFurtherThanNeeded)?;
+            program.expected = Some(to);
+            self.note_jump(to);
+        }
+        let program = &mut self.program;
+        program.received_since_seek = 0;
+        program.is_plain_reader = false;
+        program.has_open_poll = false;
+        program.waiting_seek = None;
+        if matches!(self.handling, Handling::NextPoll | Handling::Transaction) {
+            // The only reader has given its records up. With stored offsets, other tasks may still be working on them.
+            program.unhandled = 0;
+        }
+        require(self.offsets.deferred_seek().is_none(), Promise::SeekIsPartOfItsTransaction)
+    }
+
+    fn commit(&mut self) -> Verdict {
+        let Some(position) = self.offsets.committable_by_reader() else { return Ok(()) };
+        if self.handling == Handling::NextPoll {
+            self.program.unhandled = 0;
+            require(Some(position.offset) == self.program.expected, Promise::DeclaredRecordsAreCommitted)?;
+        }
+        self.check_commit(position.offset)?;
+        self.send_commit(position.offset);
+        require(self.auto_commit() >= Some(position.offset), Promise::DeclaredRecordsAreCommitted)
+    }
+
+    fn commit_offset(&mut self, offset: i64) -> Verdict {
+        self.send_commit(offset);
+        self.program.unhandled &= !records_before(offset);
+        self.program.named = self.program.named.max(Some(offset));
+        self.program.lowest_wanted = self.program.lowest_wanted.min(offset);
+        self.program.furthest_declared = self.program.furthest_declared.max(Some(offset));
+        self.program.is_plain_reader = false;
+        let is_undone = self.auto_commit() > Some(offset) && !self.handling.is_librdkafka();
+        require(!is_undone, Promise::LowerCommitTakesEffect)
+    }
+
+    fn send_commit(&mut self, offset: i64) {
         self.offsets.commit_sent(FetchPosition::new(offset), self.topic_id);
-        self.commits.push((offset, self.topic_id, self.last_id));
-        Some(())
+        self.commits.push(CommitInFlight { offset, topic_id: self.topic_id, last_id: self.last_id });
     }
 
-    fn commit_transaction(&mut self) -> Option<()> {
-        let position = self.offsets.uncommitted().or(self.offsets.unsaved_start(false))?;
+    fn confirm_commit(&mut self) {
+        let CommitInFlight { offset, topic_id, last_id } = self.commits.remove(0);
+        self.offsets.commit_confirmed(FetchPosition::new(offset), topic_id, last_id);
+        if topic_id == self.topic_id {
+            self.group_offset = offset;
+        }
+    }
+
+    fn commit_transaction(&mut self) -> Verdict {
+        let Some(position) = self.offsets.uncommitted().or(self.offsets.unsaved_start(false)) else {
+            require(self.program.unhandled == 0, Promise::TransactionCoversItsRecords)?;
+            return require(self.program.waiting_seek.is_none(), Promise::SeekIsPartOfItsTransaction);
+        };
+        require(Some(position.offset) == self.program.expected, Promise::TransactionCoversItsRecords)?;
         let seek = self.offsets.transaction_committed(position, self.topic_id, self.last_id);
-        assert_eq!(seek, self.model.waiting_seek);
-        let model = &mut self.model;
-        (model.done, model.in_work, model.abort_to) =
-            (model.done | std::mem::take(&mut model.owed), 0, model.position);
+        require(seek == self.program.waiting_seek, Promise::SeekIsPartOfItsTransaction)?;
         self.group_offset = position.offset;
+        self.program.unhandled = 0;
+        self.program.has_open_poll = false;
+        self.program.lowest_wanted = position.offset;
         if let Some(start) = seek {
             self.seek(start);
         }
-        Some(())
-    }
-
-    /// Returns the promise that is broken.
-    fn check(&self) -> Result<(), &'static str> {
-        let (model, handling) = (&self.model, self.offsets.handling);
-        let commit = offset_of(match handling {
-            // Any other commit of a transaction includes the results of its records.
-            Handling::Transaction => self.offsets.unsaved_start(true),
-            _ => self.offsets.committable(),
-        });
-        let passed = commit.map_or(0, before) & !model.named;
-        let must_reach_position = match handling {
-            Handling::Librdkafka { stores_on_delivery } => stores_on_delivery && model.last_poll.is_some(),
-            Handling::Transaction => false,
-            _ => model.owed == 0 && !model.is_held_back,
-        };
-        if offset_of(self.offsets.position()) != model.position {
-            Err("the position is wrong (invariant 3, or a call had no effect)")
-        } else if model.position < model.seek_target {
-            Err("a rewind has undone a seek")
-        } else if passed & !model.done != 0 {
-            Err("a commit passes an unhandled record (invariant 1)")
-        } else if passed & model.in_work != 0 {
-            Err("a commit covers a record in work (invariant 2)")
-        } else if must_reach_position && commit < model.position {
-            Err("all is handled, but the commit does not reach the position (invariant 4)")
-        } else if model.position.is_some_and(|position| passed & !before(position) != 0) {
-            Err("a commit passes records that the program wants again")
-        } else if model.position.map_or(0, before) & !(model.done | model.owed | model.named) != 0 {
-            Err("the position has passed a record that was never delivered")
-        } else {
-            Ok(())
-        }
+        Ok(())
     }
 }
 
-fn take_first(queue: &mut Vec<Dated>) -> Option<Dated> {
-    (!queue.is_empty()).then(|| queue.remove(0))
+/// The promises that hold after every step.
+impl World {
+    /// Returns the offset that is committed without a call of the program. A `TransactSession` does that only for a start.
+    fn auto_commit(&self) -> Option<i64> {
+        offset_of(match self.handling {
+            Handling::Transaction => self.offsets.unsaved_start(true),
+            _ => self.offsets.committable(),
+        })
+    }
+
+    fn check_state(&self) -> Verdict {
+        let program = &self.program;
+        require(
+            offset_of(self.offsets.position()) == program.expected,
+            Promise::ReadingContinuesWhereExpected,
+        )?;
+        if let Some(offset) = self.auto_commit() {
+            self.check_commit(offset)?;
+        }
+        let follows_position =
+            matches!(self.handling, Handling::NextPoll | Handling::Store | Handling::Processor);
+        if follows_position && program.is_plain_reader && self.is_idle() {
+            require(self.auto_commit() == program.expected, Promise::IdleProgramHasNoLag)?;
+        }
+        self.clone().check_that_commits_resume()
+    }
+
+    /// Whether the program has declared each of its polls as handled, and has no commit in flight.
+    fn is_idle(&self) -> bool {
+        let has_declared_all = if self.handling == Handling::NextPoll {
+            !self.program.has_open_poll
+        } else {
+            self.held.is_empty()
+        };
+        has_declared_all && self.commits.is_empty()
+    }
+
+    fn check_commit(&self, offset: i64) -> Verdict {
+        let program = &self.program;
+        if self.handling.is_librdkafka() {
+            let is_stored =
+                program.last_store.is_some_and(|(stored, lowest)| (lowest..=stored).contains(&offset));
+            return require(is_stored, Promise::OnlyStoredOffsetsAreCommitted);
+        }
+        let passed = records_between(program.named.unwrap_or(0), offset);
+        require(passed & program.unhandled == 0, Promise::NoCommitPassesAnUnhandledRecord)?;
+        let undelivered = records_between(program.expected.unwrap_or(LOG_END), LOG_END);
+        require(passed & undelivered == 0, Promise::NoCommitPassesAnUndeliveredRecord)?;
+        let stores_offsets = matches!(self.handling, Handling::Store | Handling::Processor);
+        let has_not_reached_seek = program.furthest_declared < program.seek_target;
+        if stores_offsets && has_not_reached_seek {
+            require(Some(offset) <= program.furthest_declared, Promise::SeekStoresNothing)?;
+        }
+        Ok(())
+    }
+
+    /// Appends a record to the log, lets the program read up to it and handle it, and expects the commit after that record.
+    fn check_that_commits_resume(mut self) -> Verdict {
+        if self.program.expected.is_none() {
+            self.reset(LOG_END);
+        }
+        let end = FetchPosition::new(LOG_END + 1);
+        self.offsets.polled(end, Some(end.offset));
+        let commit = match self.handling {
+            Handling::Transaction => self.offsets.uncommitted(),
+            Handling::NextPoll => {
+                self.offsets.handled();
+                self.offsets.committable()
+            }
+            Handling::Store | Handling::Processor => {
+                self.offsets.stored(end, "", self.offsets.origin());
+                self.offsets.committable()
+            }
+            Handling::Librdkafka { stores_on_delivery } => {
+                if !stores_on_delivery {
+                    self.offsets.stored(end, "", self.offsets.origin());
+                }
+                self.offsets.stored_offset(CommitTrigger::Timer).map(|(position, _)| position)
+            }
+        };
+        require(commit == Some(end), Promise::CommitsResume)
+    }
 }
 
 /// Returns a shortest history that breaks a promise.
 fn find_violation(handling: Handling) -> Option<String> {
-    let (mut seen, mut level) = (HashSet::new(), vec![(World::new(handling), Vec::new())]);
-    for length in 1..=EVENTS_MAX {
+    let mut seen = HashSet::new();
+    let mut level = vec![(World::new(handling), Vec::new())];
+    for length in 1..=STEPS_MAX {
         for (world, history) in std::mem::take(&mut level) {
-            for event in EVENTS {
+            for step in STEPS.into_iter().filter(|step| world.allows(*step)) {
                 let mut next = world.clone();
-                if next.apply(event).is_none() {
-                    continue;
+                if let Err(promise) = next.take(step) {
+                    return Some(format!("{promise:?} is broken by {history:?} and {step:?}: {next:?}"));
                 }
-                if let Err(promise) = next.check() {
-                    return Some(format!("{promise} after {history:?} and {event:?}: {next:?}"));
-                }
-                if length < EVENTS_MAX && seen.insert(next.clone()) {
-                    level.push((next, [&history[..], &[event]].concat()));
+                if length < STEPS_MAX && seen.insert(next.clone()) {
+                    level.push((next, [&history[..], &[step]].concat()));
                 }
             }
         }
