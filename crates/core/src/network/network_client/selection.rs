@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::{ConnectionState, NetworkClient, NodeId, RequestToken};
-use crate::network::Lane;
+use super::NetworkClient;
 use crate::network::node_connection::NodeConnection;
+use crate::network::{ConnectionState, Lane, NodeId, RequestToken};
 use crate::time::Instant;
 
 /// After this many failures in a row, another attempt to connect does not delay a rebootstrap.

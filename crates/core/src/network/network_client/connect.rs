@@ -1,74 +1,62 @@
-//! Handles the driver's events, and runs the handshake of each connection.
+//! How a connection becomes ready: the DNS lookup, the sockets and the handshake.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::{ApiKey, DecodeError, Decoder, decode_response_header};
+use milena_protocol::ApiKey;
 use rand::RngExt;
 
-use super::{
-    ConnectionId, ConnectionState, DisconnectCause, InFlightRequest, Lane, NetworkClient, NodeId, NodeLane,
-    NodeStateChange, Purpose, StateChange,
-};
+use super::NetworkClient;
+use super::state_change::{DisconnectCause, NodeStateChange, StateChange};
 use crate::authentication::{AuthenticationFailure, SaslBytes, SaslCommand};
-use crate::engine::{Command, Event};
+use crate::engine::Command;
 use crate::invariant::bug;
+use crate::network::channel::{InFlightRequest, Purpose};
+use crate::network::connect_race::ConnectRace;
 use crate::network::handshake::{HandshakeAction, HandshakeError, HandshakeInput, frame_token};
-use crate::network::{OutboundRequest, Response};
+use crate::network::node_connection::{NO_CREDENTIALS, NodeConnection};
+use crate::network::{ConnectionId, ConnectionState, Lane, NodeId, NodeLane, OutboundRequest};
 use crate::time::Instant;
 
-/// The limit for the array elements of a response in a handshake. The longest real array has the brokers of the cluster.
-const HANDSHAKE_ELEMENTS_MAX: usize = 1 << 16;
+/// The shortest SASL session that is renewed on its connection. A shorter one needs a new connection, because Kafka refuses two logins on
+/// one connection within a second.
+const RENEWABLE_LIFETIME_MIN: Duration = Duration::from_secs(2);
 
-/// After the handshake, a response may have one array element for every this many bytes of milena.response.max.bytes. By default, that is
-/// enough for the metadata of 400,000 partitions with three replicas.
-const BYTES_PER_ELEMENT: usize = 32;
-
-/// The minimum limit for array elements. Fetch responses may exceed milena.response.max.bytes, so a low value of that setting must not
-/// reject them.
-const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
+/// A connection is used at least this long, so that a very short session cannot cause logins at full speed.
+const SESSION_USE_MIN: Duration = Duration::from_millis(100);
 
 impl NetworkClient {
-    /// Handles an event of the driver. Events of closed connections are ignored.
-    pub fn handle_event(&mut self, event: Event, now: Instant) {
-        self.metrics.note_event(&event, now);
-        match event {
-            Event::Resolved { node, host, result } => {
-                let result = result.and_then(|addresses| self.keep_family(addresses));
-                self.handle_resolved(node, &host, &result, now);
-            }
-            Event::Connected { connection } => self.handle_connected(connection, now),
-            Event::Received { connection, frame } => self.handle_received(connection, frame, now),
-            Event::Transmitted { connection } => self.handle_transmitted(connection, now),
-            Event::Disconnected { connection, reason, .. } => {
-                self.handle_disconnected(connection, &reason, now);
-            }
-            Event::TlsFailed { connection, reason, is_wrong_protocol } => {
-                let Some(node) = self.nodes.node_of(connection) else { return };
-                if self.state(node) == ConnectionState::Ready {
-                    // Both sides have accepted each other, so this is no failed authentication (behaviour security_61).
-                    return self.disconnect(node, DisconnectCause::Lost, &reason, now);
-                }
-                let error = HandshakeError::Authentication {
-                    code: None,
-                    reason,
-                    is_retriable: false,
-                    is_wrong_protocol,
-                };
-                self.fail_handshake(node, connection, &error, now);
-            }
-            Event::Sasl { connection, step } => {
-                let Some(node) = self.nodes.node_of(connection) else { return };
-                self.shake_hands(node, connection, HandshakeInput::Sasl(step), now);
-            }
-            Event::Progressed { connection } => self.handle_progressed(connection, now),
-            Event::JobEnded(_) => {}
+    /// Whether a request can be sent to the node now or as soon as fewer requests are in flight. If not, starts to connect, if the node is
+    /// known and its backoff is over.
+    pub fn ready(&mut self, node: impl Into<NodeLane>, now: Instant) -> bool {
+        let node = node.into();
+        self.nodes.add_lane(node);
+        if self.nodes.get(node).is_some_and(|state| state.may_connect(now)) {
+            self.begin_attempt(node, now);
+            self.note_change(node, StateChange::Connecting);
+        }
+        self.is_ready(node, now)
+    }
+
+    pub(super) fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        match state.begin_attempt(&self.backoffs, &mut self.rng, now) {
+            None => self.resolve(node),
+            Some(address) => self.connect(node, address, ConnectRace::began),
         }
     }
 
+    pub(super) fn resolve(&mut self, node: NodeLane) {
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        state.addresses.is_resolving = true;
+        let (host, port) = (Arc::clone(&state.broker.node.host), state.broker.node.port);
+        self.commands.push_back(Command::Resolve { node: node.id, host, port });
+    }
+
     /// Passes the addresses to all connections of the node that wait for them.
-    fn handle_resolved(
+    pub(super) fn handle_resolved(
         &mut self,
         id: NodeId,
         host: &str,
@@ -81,7 +69,7 @@ impl NetworkClient {
         }
     }
 
-    fn keep_family(&self, mut addresses: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+    pub(super) fn keep_family(&self, mut addresses: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
         let family @ ("v4" | "v6") = self.address_family else { return Ok(addresses) };
         addresses.retain(|address| address.is_ipv4() == (family == "v4"));
         if addresses.is_empty() { Err(format!("the host has no IP{family} address")) } else { Ok(addresses) }
@@ -146,6 +134,35 @@ impl NetworkClient {
         }
     }
 
+    fn connect(
+        &mut self,
+        node: NodeLane,
+        address: SocketAddr,
+        began: impl Fn(&mut ConnectRace, ConnectionId, SocketAddr),
+    ) {
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        self.last_connection += 1;
+        let connection = ConnectionId(self.last_connection);
+        began(&mut state.addresses.race, connection, address);
+        let host = Arc::clone(&state.broker.node.host);
+        self.nodes.bind(node, connection);
+        self.commands.push_back(Command::Connect { connection, node: node.id, host, address });
+    }
+
+    /// Tries an address of the host again in parallel, because none of them has responded.
+    pub(super) fn retry_address(&mut self, node: NodeLane, now: Instant) {
+        let next = self.nodes.expected_mut(node).and_then(|state| state.addresses.race.next_retry(now));
+        let Some((address, before)) = next else { return };
+        if let Some(before) = before {
+            self.drop_connection(before);
+        }
+        self.connect(node, address, ConnectRace::record_retry);
+        // The host may have a new address (behaviour connections_60). The attempts do not wait for the response, because DNS may be down too.
+        if self.nodes.get(node).is_some_and(|state| !state.addresses.is_resolving) {
+            self.resolve(node);
+        }
+    }
+
     /// Handles a failed attempt: tries the next address immediately. After the last one, waits for the backoff and looks the name up again
     /// (behaviour connections_16).
     pub(super) fn connect_failed(&mut self, node: NodeLane, reason: &str, now: Instant) {
@@ -158,7 +175,29 @@ impl NetworkClient {
         }
     }
 
-    fn handle_connected(&mut self, connection: ConnectionId, now: Instant) {
+    pub(super) fn setup_timed_out(&mut self, node: NodeLane, now: Instant) {
+        let state = self.nodes.get(node).map(|state| (state.state, state.addresses.race.is_empty()));
+        match state {
+            Some((ConnectionState::Connecting, false)) => {
+                // Give up the last address, so that the next one can start.
+                let last = self.nodes.get_mut(node).and_then(|state| state.addresses.race.give_up_last());
+                last.into_iter().for_each(|connection| self.drop_connection(connection));
+                self.connect_failed(node, "no answer to the connection request", now);
+            }
+            Some((ConnectionState::Connecting, true)) => {
+                self.connect_failed(node, "no answer from DNS", now);
+            }
+            _ if self.nodes.get(node).is_some_and(NodeConnection::awaits_credentials) => {
+                self.disconnect(node, DisconnectCause::SetupFailed, NO_CREDENTIALS, now);
+            }
+            _ => {
+                let reason = "it accepts connections, but does not answer on them";
+                self.disconnect(node, DisconnectCause::SetupFailed, reason, now);
+            }
+        }
+    }
+
+    pub(super) fn handle_connected(&mut self, connection: ConnectionId, now: Instant) {
         let timeout = self.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         if state.state != ConnectionState::Connecting {
@@ -169,121 +208,8 @@ impl NetworkClient {
         self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 
-    fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
-        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        let Some(channel) = state.channel_mut(connection) else { return };
-        channel.last_used = now;
-        if let Some(written) = channel.in_flight.take_written() {
-            self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
-            if self.in_flight(node) == 0 {
-                // With acks=0 no response will show that the broker is alive.
-                self.mark_responsive(node, now);
-            }
-        }
-    }
-
-    fn handle_progressed(&mut self, connection: ConnectionId, now: Instant) {
-        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        let Some(channel) = state.channel_mut(connection) else { return };
-        channel.receiving_since.get_or_insert(now);
-        state.responsiveness.note_progress(now);
-        self.mark_responsive(node, now);
-    }
-
-    fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
-        let step_timeout = self.handshake_timeout();
-        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        let Some(channel) = state.channel_mut(connection) else { return };
-        let body = match channel.in_flight.next_to_answer() {
-            None => Err("received a response without a request".to_owned()),
-            Some(request) if request.purpose == Purpose::BareToken => Ok(frame),
-            Some(request) => body_of(frame, request),
-        };
-        let body = match body {
-            Ok(body) => body,
-            Err(reason) => return self.disconnect(node, DisconnectCause::ProtocolViolation, &reason, now),
-        };
-        let Some(request) = channel.in_flight.take_answered() else {
-            return bug!("{node:?} has lost the request of a response");
-        };
-        if !request.is_handshake() {
-            channel.last_used = now;
-        }
-        let transfer_time = channel.receiving_since.take().map_or(Duration::ZERO, |since| now - since);
-        if request.fetch_bytes.is_some() {
-            state.sizes.on_fetch_response(body.len(), transfer_time);
-        }
-        let response = response_to(&request, body, self.max_response_size);
-        state.note_response(&request, self.suspicion_floor, now);
-        if request.is_handshake() {
-            // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
-            state.setup.deadline = Some(now + step_timeout);
-            // The broker still counts as unresponsive: a broker that answers may still fail the handshake.
-            self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
-        } else {
-            self.mark_responsive(node, now);
-            self.metrics.note_response(node.id, &request, now);
-            self.complete(node, &request, Ok(response));
-            self.drop_retiring(now);
-        }
-    }
-
-    /// Closes a connection after a response that cannot be decoded. What follows on it cannot be trusted.
-    pub fn undecodable(&mut self, node: impl Into<NodeLane>, error: &DecodeError, now: Instant) {
-        let advice = match error {
-            DecodeError::ElementLimit { .. } => "; raise milena.response.max.bytes",
-            _ => "",
-        };
-        let reason = format!("cannot decode a response: {error}{advice}");
-        self.disconnect(node.into(), DisconnectCause::ProtocolViolation, &reason, now);
-    }
-
-    fn handle_disconnected(&mut self, connection: ConnectionId, reason: &str, now: Instant) {
-        let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        if state.addresses.race.sockets().any(|opening| opening == connection) {
-            let others = state.addresses.race.lost(connection);
-            self.metrics.note_end(connection, reason);
-            self.drop_connection(connection);
-            if !others {
-                self.connect_failed(node, reason, now);
-            }
-        } else {
-            self.handle_hang_up(node, reason, now);
-        }
-    }
-}
-
-/// Returns the body of a response after checking that it belongs to `request`.
-fn body_of(frame: Bytes, request: &InFlightRequest) -> Result<Bytes, String> {
-    let mut decoder = Decoder::new(frame);
-    let correlation_id = decode_response_header(&mut decoder, request.api, request.version)
-        .map_err(|error| format!("cannot decode the response header: {error}"))?;
-    if correlation_id != request.correlation_id {
-        let expected = request.correlation_id;
-        return Err(format!("received a response with correlation id {correlation_id}, expected {expected}"));
-    }
-    decoder.raw(decoder.remaining(), "ResponseBody").map_err(|error| error.to_string())
-}
-
-fn response_to(request: &InFlightRequest, body: Bytes, max_response_size: usize) -> Response {
-    let elements_max = if request.is_handshake() {
-        HANDSHAKE_ELEMENTS_MAX
-    } else {
-        (max_response_size / BYTES_PER_ELEMENT).max(ELEMENTS_ALWAYS_ALLOWED)
-    };
-    Response { version: request.version, body, elements_max }
-}
-
-/// The shortest SASL session that is renewed on its connection. A shorter one needs a new connection, because Kafka refuses two logins on
-/// one connection within a second.
-const RENEWABLE_LIFETIME_MIN: Duration = Duration::from_secs(2);
-/// A connection is used at least this long, so that a very short session cannot cause logins at full speed.
-const SESSION_USE_MIN: Duration = Duration::from_millis(100);
-
-/// Handshakes, and new logins before a session ends (KIP-368).
-impl NetworkClient {
     /// Takes the next step of a connection's handshake.
-    fn shake_hands(
+    pub(super) fn shake_hands(
         &mut self,
         node: NodeLane,
         connection: ConnectionId,
@@ -367,7 +293,7 @@ impl NetworkClient {
         self.drop_retiring(now);
     }
 
-    fn fail_handshake(
+    pub(super) fn fail_handshake(
         &mut self,
         node: NodeLane,
         connection: ConnectionId,
@@ -444,31 +370,8 @@ impl NetworkClient {
         self.shake_hands(node, connection, HandshakeInput::Start, now);
     }
 
-    /// Handles a connection that the broker or the network has closed, and explains it if the settings may be the cause.
-    fn handle_hang_up(&mut self, node: NodeLane, reason: &str, now: Instant) {
-        let may_lack_login = self.security.mechanism.is_none() && !self.was_bootstrapped;
-        let Some(state) = self.nodes.expected_mut(node) else { return };
-        let was_checked = std::mem::take(&mut state.next_handshake.may_require_sasl);
-        if state.state == ConnectionState::CheckingApiVersions {
-            let explained = state.note_hang_up(reason, self.security.has_tls);
-            return self.disconnect(
-                node,
-                DisconnectCause::SetupFailed,
-                explained.as_deref().unwrap_or(reason),
-                now,
-            );
-        }
-        let knows_sasl = state
-            .channel
-            .as_ref()
-            .is_some_and(|channel| channel.handshake.versions().versions(ApiKey::SaslHandshake).is_some());
-        state.next_handshake.may_require_sasl =
-            may_lack_login && knows_sasl && !was_checked && state.in_flight() > 0;
-        let cause = if state.next_handshake.may_require_sasl {
-            DisconnectCause::FirstRequestDropped
-        } else {
-            DisconnectCause::Lost
-        };
-        self.disconnect(node, cause, reason, now);
+    /// The timeout of each step of a handshake: the shorter one of the connection setup timeout and request.timeout.ms.
+    pub(super) fn handshake_timeout(&self) -> Duration {
+        self.backoffs.setup_base().min(self.request_timeout)
     }
 }
