@@ -43,12 +43,12 @@ impl NetworkClient {
     pub(super) fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         match state.begin_attempt(&self.backoffs, &mut self.rng, now) {
-            None => self.resolve(node),
-            Some(address) => self.connect(node, address, ConnectRace::began),
+            None => self.start_lookup(node),
+            Some(address) => self.open_socket(node, address, ConnectRace::began),
         }
     }
 
-    pub(super) fn resolve(&mut self, node: NodeLane) {
+    pub(super) fn start_lookup(&mut self, node: NodeLane) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.addresses.is_resolving = true;
         let (host, port) = (Arc::clone(&state.broker.node.host), state.broker.node.port);
@@ -65,7 +65,7 @@ impl NetworkClient {
     ) {
         let lanes: Vec<NodeLane> = self.nodes.lanes(id).map(|(node, _)| node).collect();
         for node in lanes {
-            self.connection_resolved(node, host, result, now);
+            self.handle_lookup_result(node, host, result, now);
         }
     }
 
@@ -75,7 +75,7 @@ impl NetworkClient {
         if addresses.is_empty() { Err(format!("the host has no IP{family} address")) } else { Ok(addresses) }
     }
 
-    fn connection_resolved(
+    fn handle_lookup_result(
         &mut self,
         node: NodeLane,
         host: &str,
@@ -95,8 +95,10 @@ impl NetworkClient {
                 state.addresses.set_resolved(addresses.clone());
                 self.begin_attempt(node, now);
             }
-            Ok(_) => self.connect_failed(node, &format!("the name `{host}` has no address"), now),
-            Err(reason) => self.connect_failed(node, &format!("cannot resolve `{host}`: {reason}"), now),
+            Ok(_) => self.handle_failed_connect(node, &format!("the name `{host}` has no address"), now),
+            Err(reason) => {
+                self.handle_failed_connect(node, &format!("cannot resolve `{host}`: {reason}"), now)
+            }
         }
     }
 
@@ -134,7 +136,7 @@ impl NetworkClient {
         }
     }
 
-    fn connect(
+    fn open_socket(
         &mut self,
         node: NodeLane,
         address: SocketAddr,
@@ -154,18 +156,18 @@ impl NetworkClient {
         let next = self.nodes.expected_mut(node).and_then(|state| state.addresses.race.next_retry(now));
         let Some((address, before)) = next else { return };
         if let Some(before) = before {
-            self.drop_connection(before);
+            self.close_socket(before);
         }
-        self.connect(node, address, ConnectRace::record_retry);
+        self.open_socket(node, address, ConnectRace::record_retry);
         // The host may have a new address (behaviour connections_60). The attempts do not wait for the response, because DNS may be down too.
         if self.nodes.get(node).is_some_and(|state| !state.addresses.is_resolving) {
-            self.resolve(node);
+            self.start_lookup(node);
         }
     }
 
     /// Handles a failed attempt: tries the next address immediately. After the last one, waits for the backoff and looks the name up again
     /// (behaviour connections_16).
-    pub(super) fn connect_failed(&mut self, node: NodeLane, reason: &str, now: Instant) {
+    pub(super) fn handle_failed_connect(&mut self, node: NodeLane, reason: &str, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.setup.note_failed_connect();
         if state.addresses.race.has_untried() {
@@ -175,17 +177,17 @@ impl NetworkClient {
         }
     }
 
-    pub(super) fn setup_timed_out(&mut self, node: NodeLane, now: Instant) {
+    pub(super) fn handle_setup_timeout(&mut self, node: NodeLane, now: Instant) {
         let state = self.nodes.get(node).map(|state| (state.state, state.addresses.race.is_empty()));
         match state {
             Some((ConnectionState::Connecting, false)) => {
                 // Give up the last address, so that the next one can start.
                 let last = self.nodes.get_mut(node).and_then(|state| state.addresses.race.give_up_last());
-                last.into_iter().for_each(|connection| self.drop_connection(connection));
-                self.connect_failed(node, "no answer to the connection request", now);
+                last.into_iter().for_each(|connection| self.close_socket(connection));
+                self.handle_failed_connect(node, "no answer to the connection request", now);
             }
             Some((ConnectionState::Connecting, true)) => {
-                self.connect_failed(node, "no answer from DNS", now);
+                self.handle_failed_connect(node, "no answer from DNS", now);
             }
             _ if self.nodes.get(node).is_some_and(NodeConnection::awaits_credentials) => {
                 self.disconnect(node, DisconnectCause::SetupFailed, NO_CREDENTIALS, now);
@@ -204,12 +206,12 @@ impl NetworkClient {
             return bug!("{connection:?} has connected, but {node:?} does not wait for it");
         }
         let others = state.open_channel(connection, &self.security, timeout, now);
-        others.into_iter().for_each(|other| self.drop_connection(other));
-        self.shake_hands(node, connection, HandshakeInput::Start, now);
+        others.into_iter().for_each(|other| self.close_socket(other));
+        self.continue_handshake(node, connection, HandshakeInput::Start, now);
     }
 
     /// Takes the next step of a connection's handshake.
-    pub(super) fn shake_hands(
+    pub(super) fn continue_handshake(
         &mut self,
         node: NodeLane,
         connection: ConnectionId,
@@ -247,7 +249,7 @@ impl NetworkClient {
         };
         let sasl = |command| Command::Sasl { connection, command };
         match channel.handshake.next(input)? {
-            None => self.handshake_done(node, connection, now),
+            None => self.finish_handshake(node, connection, now),
             Some(HandshakeAction::Send(request, version)) => {
                 let frame = request.encode(version, correlation_id, &self.client_id)?;
                 self.commands.push_back(
@@ -274,7 +276,7 @@ impl NetworkClient {
     }
 
     /// Handles the end of a handshake.
-    fn handshake_done(&mut self, node: NodeLane, connection: ConnectionId, now: Instant) {
+    fn finish_handshake(&mut self, node: NodeLane, connection: ConnectionId, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         if let Some(channel) = state.channel_mut(connection) {
             let can_renew = channel
@@ -290,7 +292,7 @@ impl NetworkClient {
         state.note_ready(now);
         self.mark_responsive(node, now);
         self.note_change(node, StateChange::Ready);
-        self.drop_retiring(now);
+        self.remove_retired_nodes(now);
     }
 
     pub(super) fn fail_handshake(
@@ -367,7 +369,7 @@ impl NetworkClient {
         channel.handshake.repeat_login(&self.security);
         let connection = channel.id;
         self.metrics.note_renewal(connection, now);
-        self.shake_hands(node, connection, HandshakeInput::Start, now);
+        self.continue_handshake(node, connection, HandshakeInput::Start, now);
     }
 
     /// The timeout of each step of a handshake: the shorter one of the connection setup timeout and request.timeout.ms.

@@ -87,9 +87,9 @@ impl NetworkClient {
         if state.addresses.race.sockets().any(|opening| opening == connection) {
             let others = state.addresses.race.lost(connection);
             self.metrics.note_end(connection, reason);
-            self.drop_connection(connection);
+            self.close_socket(connection);
             if !others {
-                self.connect_failed(node, reason, now);
+                self.handle_failed_connect(node, reason, now);
             }
         } else {
             self.handle_hang_up(node, reason, now);
@@ -163,10 +163,10 @@ impl NetworkClient {
         let open = channel.iter().map(|channel| channel.id).chain(state.addresses.race.end());
         for connection in open.collect::<Vec<_>>() {
             self.metrics.note_end(connection, reason);
-            self.drop_connection(connection);
+            self.close_socket(connection);
         }
         if let Some(channel) = channel {
-            self.fail_all(node, channel.in_flight, cause, reason, now);
+            self.fail_requests(node, channel.in_flight, cause, reason, now);
         }
         let change = StateChange::Disconnected { cause, reason: reason.into() };
         let change = NodeStateChange { node, address: self.address(node), change };
@@ -191,13 +191,13 @@ impl NetworkClient {
         }
     }
 
-    pub(super) fn drop_connection(&mut self, connection: ConnectionId) {
+    pub(super) fn close_socket(&mut self, connection: ConnectionId) {
         self.nodes.unbind(connection);
         // The driver ignores this command if the connection has already ended.
         self.commands.push_back(Command::Close { connection });
     }
 
-    fn fail_all(
+    fn fail_requests(
         &mut self,
         node: NodeLane,
         mut requests: InFlightRequests,
@@ -218,7 +218,7 @@ impl NetworkClient {
             } else {
                 RequestFailure::Disconnected { node_address, reason: Arc::clone(&reason) }
             };
-            self.complete(node, &request, Err(failure));
+            self.complete_request(node, &request, Err(failure));
         }
     }
 }

@@ -140,7 +140,7 @@ impl NetworkClient {
             }
             Event::Sasl { connection, step } => {
                 let Some(node) = self.nodes.node_of(connection) else { return };
-                self.shake_hands(node, connection, HandshakeInput::Sasl(step), now);
+                self.continue_handshake(node, connection, HandshakeInput::Sasl(step), now);
             }
             Event::Progressed { connection } => self.handle_progressed(connection, now),
             Event::JobEnded(_) => {}

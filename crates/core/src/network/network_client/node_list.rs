@@ -26,7 +26,7 @@ impl NetworkClient {
                 Some(node) if node.host == state.broker.node.host && node.port == state.broker.node.port => {
                     (state.broker.is_retiring, state.broker.is_unlisted) = (false, false);
                 }
-                Some(_) => self.forget(id, "the address in the metadata has changed", now),
+                Some(_) => self.remove_node(id, "the address in the metadata has changed", now),
                 None if id.id < 0 && state.state == ConnectionState::Ready => state.broker.is_retiring = true,
                 None if unlisted.contains(&id.id) && !cluster.is_bootstrap() => {}
                 None if self.awaits_removed_brokers
@@ -35,7 +35,7 @@ impl NetworkClient {
                 {
                     state.broker.is_retiring = true;
                 }
-                None => self.forget(id, "the node is no longer in the metadata", now),
+                None => self.remove_node(id, "the node is no longer in the metadata", now),
             }
         }
         for node in cluster.nodes() {
@@ -47,7 +47,7 @@ impl NetworkClient {
             }
             self.nodes.get_or_insert(node).set_identity(identity);
         }
-        self.drop_retiring(now);
+        self.remove_retired_nodes(now);
     }
 
     fn identity_of(&self, node: NodeId, cluster: &Cluster) -> Option<BrokerIdentity> {
@@ -71,14 +71,14 @@ impl NetworkClient {
         self.nodes.get(node.into()).is_some_and(|state| state.broker.is_unlisted)
     }
 
-    fn forget(&mut self, node: NodeLane, reason: &str, now: Instant) {
+    fn remove_node(&mut self, node: NodeLane, reason: &str, now: Instant) {
         self.disconnect(node, DisconnectCause::Dropped, reason, now);
         self.responsiveness_changes += 1;
         self.nodes.remove(node);
     }
 
     /// Closes idle connections to bootstrap addresses when a broker from the metadata is ready.
-    pub(super) fn drop_retiring(&mut self, now: Instant) {
+    pub(super) fn remove_retired_nodes(&mut self, now: Instant) {
         let named_ready =
             self.nodes.iter().any(|(_, s)| !s.broker.is_retiring && s.state == ConnectionState::Ready);
         if !named_ready {
@@ -87,7 +87,7 @@ impl NetworkClient {
         let idle = self.nodes.iter().filter(|(_, state)| state.broker.is_retiring && state.in_flight() == 0);
         let done: Vec<NodeLane> = idle.map(|(node, _)| node).collect();
         for node in done {
-            self.forget(node, "a broker from the metadata is connected now", now);
+            self.remove_node(node, "a broker from the metadata is connected now", now);
         }
     }
 }

@@ -156,7 +156,11 @@ impl NetworkClient {
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.last_used = now;
         if let Some(written) = channel.in_flight.take_written() {
-            self.complete(node, &written, Ok(response_to(&written, Bytes::new(), self.max_response_size)));
+            self.complete_request(
+                node,
+                &written,
+                Ok(response_to(&written, Bytes::new(), self.max_response_size)),
+            );
             if self.in_flight(node) == 0 {
                 // With acks=0 no response will show that the broker is alive.
                 self.mark_responsive(node, now);
@@ -201,16 +205,16 @@ impl NetworkClient {
             // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
             state.setup.deadline = Some(now + step_timeout);
             // The broker still counts as unresponsive: a broker that answers may still fail the handshake.
-            self.shake_hands(node, connection, HandshakeInput::Response(&response), now);
+            self.continue_handshake(node, connection, HandshakeInput::Response(&response), now);
         } else {
             self.mark_responsive(node, now);
             self.metrics.note_response(node.id, &request, now);
-            self.complete(node, &request, Ok(response));
-            self.drop_retiring(now);
+            self.complete_request(node, &request, Ok(response));
+            self.remove_retired_nodes(now);
         }
     }
 
-    pub(super) fn complete(
+    pub(super) fn complete_request(
         &mut self,
         node: NodeLane,
         request: &InFlightRequest,

@@ -18,11 +18,11 @@ impl NetworkClient {
             self.check_silence(node, now);
             self.warn_if_unreachable(node, now);
             if self.nodes.get(node).is_some_and(|state| now >= state.lookup_at()) {
-                self.resolve(node);
+                self.start_lookup(node);
             }
             let Some(state) = self.nodes.get(node) else { continue };
             if state.setup.deadline.is_some_and(|deadline| now >= deadline) {
-                self.setup_timed_out(node, now);
+                self.handle_setup_timeout(node, now);
             } else if now >= state.addresses.race.next_at() {
                 if state.addresses.race.has_untried() {
                     self.begin_attempt(node, now);
