@@ -42,7 +42,7 @@ impl NetworkClient {
 
     pub(super) fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        match state.begin_attempt(&self.backoffs, &mut self.rng, now) {
+        match state.begin_attempt(&self.settings.backoffs, &mut self.rng, now) {
             None => self.start_lookup(node),
             Some(address) => self.open_socket(node, address, ConnectRace::began),
         }
@@ -52,7 +52,7 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.addresses.is_resolving = true;
         let (host, port) = (Arc::clone(&state.broker.node.host), state.broker.node.port);
-        self.commands.push_back(Command::Resolve { node: node.id, host, port });
+        self.output.push_command(Command::Resolve { node: node.id, host, port });
     }
 
     /// Passes the addresses to all connections of the node that wait for them.
@@ -67,12 +67,6 @@ impl NetworkClient {
         for node in lanes {
             self.handle_lookup_result(node, host, result, now);
         }
-    }
-
-    pub(super) fn keep_family(&self, mut addresses: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
-        let family @ ("v4" | "v6") = self.address_family else { return Ok(addresses) };
-        addresses.retain(|address| address.is_ipv4() == (family == "v4"));
-        if addresses.is_empty() { Err(format!("the host has no IP{family} address")) } else { Ok(addresses) }
     }
 
     fn handle_lookup_result(
@@ -125,7 +119,7 @@ impl NetworkClient {
             // The end of a share session would release its records, even if no request is in flight.
             let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
             if is_unresponsive && has_moved && is_safe_to_close && now >= state.addresses.may_follow_name_at {
-                state.addresses.may_follow_name_at = now + self.request_timeout;
+                state.addresses.may_follow_name_at = now + self.settings.request_timeout;
                 tracing::info!(node = node.id, address = %state.broker.address, "the broker is not responding, and its host name now resolves to a new address: \
                      reconnecting");
                 let reason = "it does not respond, and its name has a new address";
@@ -143,12 +137,11 @@ impl NetworkClient {
         began: impl Fn(&mut ConnectRace, ConnectionId, SocketAddr),
     ) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        self.last_connection += 1;
-        let connection = ConnectionId(self.last_connection);
+        let connection = self.ids.next_connection();
         began(&mut state.addresses.race, connection, address);
         let host = Arc::clone(&state.broker.node.host);
         self.nodes.bind(node, connection);
-        self.commands.push_back(Command::Connect { connection, node: node.id, host, address });
+        self.output.push_command(Command::Connect { connection, node: node.id, host, address });
     }
 
     /// Tries an address of the host again in parallel, because none of them has responded.
@@ -200,12 +193,12 @@ impl NetworkClient {
     }
 
     pub(super) fn handle_connected(&mut self, connection: ConnectionId, now: Instant) {
-        let timeout = self.handshake_timeout();
+        let timeout = self.settings.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         if state.state != ConnectionState::Connecting {
             return bug!("{connection:?} has connected, but {node:?} does not wait for it");
         }
-        let others = state.open_channel(connection, &self.security, timeout, now);
+        let others = state.open_channel(connection, &self.settings.security, timeout, now);
         others.into_iter().for_each(|other| self.close_socket(other));
         self.continue_handshake(node, connection, HandshakeInput::Start, now);
     }
@@ -230,7 +223,7 @@ impl NetworkClient {
         input: HandshakeInput<'_>,
         now: Instant,
     ) -> Result<(), HandshakeError> {
-        let correlation_id = self.next_correlation();
+        let correlation_id = self.ids.next_correlation();
         let Some(channel) = self.nodes.get_mut(node).and_then(|state| state.channel_mut(connection)) else {
             return Ok(());
         };
@@ -242,7 +235,7 @@ impl NetworkClient {
             sent_at: now,
             bytes: 0,
             fetch_bytes: None,
-            timeout: self.request_timeout,
+            timeout: self.settings.request_timeout,
             may_wait: Duration::ZERO,
             expects_response: true,
             may_repeat: true,
@@ -251,24 +244,24 @@ impl NetworkClient {
         match channel.handshake.next(input)? {
             None => self.finish_handshake(node, connection, now),
             Some(HandshakeAction::Send(request, version)) => {
-                let frame = request.encode(version, correlation_id, &self.client_id)?;
-                self.commands.push_back(
+                let frame = request.encode(version, correlation_id, &self.settings.client_id)?;
+                self.output.push_command(
                     channel.transmit(in_flight(Purpose::Handshake, request.api_key(), version), frame),
                 );
             }
-            Some(HandshakeAction::AskMechanism(command)) => self.commands.push_back(sasl(command)),
+            Some(HandshakeAction::AskMechanism(command)) => self.output.push_command(sasl(command)),
             Some(HandshakeAction::SendToken(token, version)) => {
-                self.commands.push_back(sasl(frame_token(
+                self.output.push_command(sasl(frame_token(
                     token.bytes,
                     version,
                     correlation_id,
-                    &self.client_id,
+                    &self.settings.client_id,
                 )?));
                 let api = ApiKey::SaslAuthenticate;
                 match version {
                     Some(version) => channel.in_flight.push(in_flight(Purpose::Handshake, api, version)),
                     None if token.has_reply => channel.in_flight.push(in_flight(Purpose::BareToken, api, 0)),
-                    None => self.commands.push_back(sasl(SaslCommand::Reply(SaslBytes(Bytes::new())))),
+                    None => self.output.push_command(sasl(SaslCommand::Reply(SaslBytes(Bytes::new())))),
                 }
             }
         }
@@ -284,7 +277,7 @@ impl NetworkClient {
                 .versions()
                 .versions(ApiKey::SaslAuthenticate)
                 .is_some_and(|range| range.max > 0);
-            self.metrics.note_login(connection, self.security.mechanism.is_some() && !can_renew, now);
+            self.metrics.note_login(connection, self.settings.has_sasl() && !can_renew, now);
             channel.renew_at = channel.handshake.session_lifetime().map_or(Instant::FAR_FUTURE, |lifetime| {
                 now + lifetime.mul_f64(self.rng.random_range(0.85..0.95)).max(SESSION_USE_MIN)
             });
@@ -353,7 +346,7 @@ impl NetworkClient {
 
     /// Logs in again, or closes the connection if its session is too short for that. No request is in flight.
     pub(super) fn renew_session(&mut self, node: NodeLane, now: Instant) {
-        let deadline = now + self.handshake_timeout();
+        let deadline = now + self.settings.handshake_timeout();
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let Some(channel) = &mut state.channel else { return bug!("{node:?} has a session, but no socket") };
         if channel.handshake.session_lifetime() < Some(RENEWABLE_LIFETIME_MIN) {
@@ -366,14 +359,9 @@ impl NetworkClient {
         }
         tracing::debug!(node = node.id, address = %state.broker.address, "re-authenticating before the SASL session expires");
         state.setup.deadline = Some(deadline);
-        channel.handshake.repeat_login(&self.security);
+        channel.handshake.repeat_login(&self.settings.security);
         let connection = channel.id;
         self.metrics.note_renewal(connection, now);
         self.continue_handshake(node, connection, HandshakeInput::Start, now);
-    }
-
-    /// The timeout of each step of a handshake: the shorter one of the connection setup timeout and request.timeout.ms.
-    pub(super) fn handshake_timeout(&self) -> Duration {
-        self.backoffs.setup_base().min(self.request_timeout)
     }
 }

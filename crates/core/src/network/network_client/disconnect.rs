@@ -98,11 +98,11 @@ impl NetworkClient {
 
     /// Handles a connection that the broker or the network has closed, and explains it if the settings may be the cause.
     fn handle_hang_up(&mut self, node: NodeLane, reason: &str, now: Instant) {
-        let may_lack_login = self.security.mechanism.is_none() && !self.was_bootstrapped;
+        let may_lack_login = !self.settings.has_sasl() && !self.was_bootstrapped;
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let was_checked = std::mem::take(&mut state.next_handshake.may_require_sasl);
         if state.state == ConnectionState::CheckingApiVersions {
-            let explained = state.note_hang_up(reason, self.security.has_tls);
+            let explained = state.note_hang_up(reason, self.settings.security.has_tls);
             return self.disconnect(
                 node,
                 DisconnectCause::SetupFailed,
@@ -148,7 +148,7 @@ impl NetworkClient {
         }
         let has_worked =
             state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
-        let channel = state.note_end(!unwanted, &self.backoffs, &mut self.rng, now);
+        let channel = state.note_end(!unwanted, &self.settings.backoffs, &mut self.rng, now);
         let retiring = state.broker.is_retiring;
         if let Some(bytes) = channel.as_ref().and_then(|channel| channel.in_flight.largest_controlled_size())
         {
@@ -182,8 +182,8 @@ impl NetworkClient {
         if has_worked {
             self.nodes.forget_recent_failures();
         }
-        self.changes.push_back(change);
-        if let Some(since) = unanswered_since.filter(|_| !unwanted && self.suspicion_floor.is_some()) {
+        self.output.push_state_change(change);
+        if let Some(since) = unanswered_since.filter(|_| !unwanted && self.settings.min_silence.is_some()) {
             self.mark_unresponsive(node, now - since, now);
         }
         if retiring {
@@ -194,7 +194,7 @@ impl NetworkClient {
     pub(super) fn close_socket(&mut self, connection: ConnectionId) {
         self.nodes.unbind(connection);
         // The driver ignores this command if the connection has already ended.
-        self.commands.push_back(Command::Close { connection });
+        self.output.push_command(Command::Close { connection });
     }
 
     fn fail_requests(
@@ -218,7 +218,7 @@ impl NetworkClient {
             } else {
                 RequestFailure::Disconnected { node_address, reason: Arc::clone(&reason) }
             };
-            self.complete_request(node, &request, Err(failure));
+            self.output.complete_request(node, &request, Err(failure));
         }
     }
 }

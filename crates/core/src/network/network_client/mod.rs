@@ -6,13 +6,15 @@
 
 mod connect;
 mod disconnect;
+mod id_counters;
 mod node_list;
+mod output;
 mod requests;
 mod selection;
+mod settings;
 mod state_change;
 mod timeouts;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,11 +25,13 @@ pub(crate) use selection::Attempts;
 pub use selection::{LeastLoaded, NodeReadiness};
 pub use state_change::{DisconnectCause, NodeStateChange, StateChange};
 
+use self::id_counters::IdCounters;
+use self::output::NetworkOutput;
+use self::settings::NetworkSettings;
 use super::channel::Purpose;
 use super::cluster_connection_states::ClusterConnectionStates;
 use super::connection_metrics::ConnectionMetrics;
-use super::connection_setup::Backoffs;
-use super::handshake::{ChannelSecurity, HandshakeError, HandshakeInput};
+use super::handshake::{HandshakeError, HandshakeInput};
 use super::node_connection::NodeConnection;
 use super::{
     ClientResponse, ConnectionState, FetchSample, Lane, NodeId, NodeLane, OtherCluster, SizeController,
@@ -40,40 +44,20 @@ use crate::time::Instant;
 /// The connections to all nodes, with their requests in flight and timeouts.
 #[derive(Debug)]
 pub struct NetworkClient {
-    client_id: String,
-    security: ChannelSecurity,
-    request_timeout: Duration,
-    connections_max_idle: Duration,
-    in_flight_limit: usize,
-    /// milena.response.max.bytes.
-    max_response_size: usize,
-    /// milena.address.family.
-    address_family: &'static str,
-    /// Whether to check that each connection leads to the broker in the metadata.
-    checks_identity: bool,
-    /// Whether requests in flight still wait for a broker that has left the metadata. Only some producers need that.
+    settings: NetworkSettings,
+    /// Whether requests in flight still wait for a broker that has left the metadata. A producer sets this if it could not retry them, or
+    /// if a retry could duplicate records.
     pub(crate) awaits_removed_brokers: bool,
-    /// The shortest silence after which a broker counts as unresponsive. `None` if it never does.
-    suspicion_floor: Option<Duration>,
-    /// How often the set of unresponsive nodes has changed.
-    responsiveness_changes: u64,
-    backoffs: Backoffs,
-    rng: SmallRng,
+    /// The connection to each node and lane, with its sockets, its requests in flight and its history.
     nodes: ClusterConnectionStates,
-    /// Whether a broker has ever returned metadata.
+    /// Whether a broker has ever returned metadata. It stays true during a rebootstrap.
     was_bootstrapped: bool,
-    last_connection: u64,
-    last_correlation: i32,
-    last_token: u64,
-    /// The commands for the driver, which takes all of them in each turn. Their number is bounded by the turn's events and the requests in
-    /// flight.
-    commands: VecDeque<Command>,
-    /// Requests that could not be sent. They complete before all others.
-    aborted: VecDeque<ClientResponse>,
-    /// The completed requests. There is at most one entry for each request that was in flight.
-    completed: VecDeque<ClientResponse>,
-    /// The state changes that were not polled yet. Their number is bounded by the events of one turn.
-    changes: VecDeque<NodeStateChange>,
+    /// A version number for the set of unresponsive nodes. See [`responsiveness_changes`](Self::responsiveness_changes).
+    responsiveness_changes: u64,
+    ids: IdCounters,
+    /// The source of the jitter in backoffs and timeouts, and of the choice among equally good nodes.
+    rng: SmallRng,
+    output: NetworkOutput,
     metrics: ConnectionMetrics,
 }
 
@@ -81,31 +65,14 @@ impl NetworkClient {
     /// Creates a client without nodes. Add them with [`set_nodes`](Self::set_nodes).
     pub fn new(config: &ClientConfig, seed: u64) -> Self {
         Self {
-            client_id: config.client_id.clone(),
-            security: ChannelSecurity {
-                has_tls: config.security_protocol.has_tls(),
-                mechanism: config.security_protocol.has_sasl().then(|| config.sasl_mechanism.as_str().into()),
-            },
-            request_timeout: config.request_timeout,
-            connections_max_idle: config.connections_max_idle,
-            in_flight_limit: config.max_in_flight,
-            max_response_size: config.max_response_size,
-            address_family: config.address_family,
-            checks_identity: config.checks_identity(),
+            settings: NetworkSettings::new(config),
             awaits_removed_brokers: false,
-            suspicion_floor: Some(config.suspicion_floor).filter(|floor| !floor.is_zero()),
-            responsiveness_changes: 0,
-            backoffs: Backoffs::new(config),
-            rng: SmallRng::seed_from_u64(seed),
             nodes: ClusterConnectionStates::new(config.request_timeout),
             was_bootstrapped: false,
-            last_connection: 0,
-            last_correlation: -1,
-            last_token: 0,
-            commands: VecDeque::new(),
-            aborted: VecDeque::new(),
-            completed: VecDeque::new(),
-            changes: VecDeque::new(),
+            responsiveness_changes: 0,
+            ids: IdCounters::new(),
+            rng: SmallRng::seed_from_u64(seed),
+            output: NetworkOutput::default(),
             metrics: ConnectionMetrics::new(ClientMetrics::new(config)),
         }
     }
@@ -115,7 +82,7 @@ impl NetworkClient {
         self.metrics.note_event(&event, now);
         match event {
             Event::Resolved { node, host, result } => {
-                let result = result.and_then(|addresses| self.keep_family(addresses));
+                let result = result.and_then(|addresses| self.settings.keep_family(addresses));
                 self.handle_resolved(node, &host, &result, now);
             }
             Event::Connected { connection } => self.handle_connected(connection, now),
@@ -158,7 +125,7 @@ impl NetworkClient {
 
     pub(super) fn note_change(&mut self, node: NodeLane, change: StateChange) {
         let address = self.address(node);
-        self.changes.push_back(NodeStateChange { node, address, change });
+        self.output.push_state_change(NodeStateChange { node, address, change });
     }
 
     /// Whether the node is connected, has completed the handshake, and is not throttled.
@@ -229,27 +196,29 @@ impl NetworkClient {
 
     /// max.in.flight.requests.per.connection.
     pub fn in_flight_limit(&self) -> usize {
-        self.in_flight_limit
+        self.settings.in_flight_limit
     }
 
     /// The next command for the driver.
     pub fn poll_command(&mut self) -> Option<Command> {
-        self.commands.pop_front().inspect(|command| self.metrics.note_command(command, &self.client_id))
+        self.output
+            .pop_command()
+            .inspect(|command| self.metrics.note_command(command, &self.settings.client_id))
     }
 
     /// The next completed request: first those that could not be sent, then the others in the order of completion.
     pub fn poll_response(&mut self) -> Option<ClientResponse> {
-        self.aborted.pop_front().or_else(|| self.completed.pop_front())
+        self.output.pop_response()
     }
 
     /// Whether [`poll_response`](Self::poll_response) or [`poll_state_change`](Self::poll_state_change) has a result.
     pub(crate) fn has_pending_results(&self) -> bool {
-        !(self.changes.is_empty() && self.completed.is_empty() && self.aborted.is_empty())
+        self.output.has_results()
     }
 
     /// The next state change of a connection.
     pub fn poll_state_change(&mut self) -> Option<NodeStateChange> {
-        self.changes.pop_front()
+        self.output.pop_state_change()
     }
 
     /// Checks the connections, and that no request would get two results. For tests and the simulation.
@@ -259,7 +228,7 @@ impl NetworkClient {
     pub fn check_invariants(&self) {
         self.nodes.check_invariants();
         let channels = self.nodes.iter().filter_map(|(_, state)| state.channel.as_ref());
-        let mut tokens: Vec<_> = self.aborted.iter().chain(&self.completed).map(|done| done.token).collect();
+        let mut tokens: Vec<_> = self.output.result_tokens().collect();
         for request in channels.flat_map(|channel| channel.in_flight.iter()) {
             if let Purpose::Client(token) = request.purpose {
                 assert!(!tokens.contains(&token), "{token:?} is in flight twice, or has a result too");

@@ -51,7 +51,7 @@ impl NetworkClient {
     }
 
     fn identity_of(&self, node: NodeId, cluster: &Cluster) -> Option<BrokerIdentity> {
-        let cluster_id = Arc::clone(cluster.expected_id().filter(|_| self.checks_identity)?);
+        let cluster_id = Arc::clone(cluster.expected_id().filter(|_| self.settings.checks_identity)?);
         // A bootstrap address may belong to any broker, so only the cluster id is checked there.
         Some(BrokerIdentity { cluster_id, node: (node >= 0).then_some(node) })
     }

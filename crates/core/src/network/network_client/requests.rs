@@ -31,20 +31,14 @@ const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
 impl NetworkClient {
     /// Creates a token, unique within this client.
     pub(crate) fn next_token(&mut self, owner: RequestOwner) -> RequestToken {
-        self.last_token += 1;
-        RequestToken { owner, number: self.last_token }
-    }
-
-    pub(super) fn next_correlation(&mut self) -> i32 {
-        self.last_correlation = self.last_correlation.checked_add(1).unwrap_or(0);
-        self.last_correlation
+        self.ids.next_token(owner)
     }
 
     /// Whether [`send`](Self::send) would accept a request.
     pub fn can_send(&self, node: impl Into<NodeLane>, now: Instant) -> bool {
         self.nodes
             .get(node.into())
-            .is_some_and(|state| state.is_ready(now) && state.in_flight() < self.in_flight_limit)
+            .is_some_and(|state| state.is_ready(now) && state.in_flight() < self.settings.in_flight_limit)
     }
 
     /// Sends a request. It gets exactly one [`ClientResponse`].
@@ -76,9 +70,9 @@ impl NetworkClient {
         let token = self.next_token(owner);
         let api = request.request.api_key();
         let both = request.versions.intersect(request.request.versions()).unwrap_or(VersionRange::EMPTY);
-        let correlation_id = self.next_correlation();
+        let correlation_id = self.ids.next_correlation();
         let frame = self.api_version_for(node, api, both).and_then(|version| {
-            let frame = request.request.encode(version, correlation_id, &self.client_id);
+            let frame = request.request.encode(version, correlation_id, &self.settings.client_id);
             Ok((version, frame.map_err(|error| RequestFailure::Encode(Arc::new(error)))?))
         });
         match frame {
@@ -100,14 +94,14 @@ impl NetworkClient {
                     && let Some(channel) = &mut state.channel
                 {
                     channel.last_used = now;
-                    self.commands.push_back(channel.transmit(in_flight, frame));
+                    self.output.push_command(channel.transmit(in_flight, frame));
                 } else {
                     bug!("{node:?} has API versions, but no socket");
                 }
             }
             Err(failure) => {
                 let response = ClientResponse { token, node, api, sent_at: now, result: Err(failure) };
-                self.aborted.push_back(response);
+                self.output.abort_request(response);
             }
         }
         token
@@ -156,10 +150,10 @@ impl NetworkClient {
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.last_used = now;
         if let Some(written) = channel.in_flight.take_written() {
-            self.complete_request(
+            self.output.complete_request(
                 node,
                 &written,
-                Ok(response_to(&written, Bytes::new(), self.max_response_size)),
+                Ok(response_to(&written, Bytes::new(), self.settings.max_response_size)),
             );
             if self.in_flight(node) == 0 {
                 // With acks=0 no response will show that the broker is alive.
@@ -177,7 +171,7 @@ impl NetworkClient {
     }
 
     pub(super) fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
-        let step_timeout = self.handshake_timeout();
+        let step_timeout = self.settings.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         let body = match channel.in_flight.next_to_answer() {
@@ -199,8 +193,8 @@ impl NetworkClient {
         if request.fetch_bytes.is_some() {
             state.sizes.on_fetch_response(body.len(), transfer_time);
         }
-        let response = response_to(&request, body, self.max_response_size);
-        state.note_response(&request, self.suspicion_floor, now);
+        let response = response_to(&request, body, self.settings.max_response_size);
+        state.note_response(&request, self.settings.min_silence, now);
         if request.is_handshake() {
             // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
             state.setup.deadline = Some(now + step_timeout);
@@ -209,20 +203,8 @@ impl NetworkClient {
         } else {
             self.mark_responsive(node, now);
             self.metrics.note_response(node.id, &request, now);
-            self.complete_request(node, &request, Ok(response));
+            self.output.complete_request(node, &request, Ok(response));
             self.remove_retired_nodes(now);
-        }
-    }
-
-    pub(super) fn complete_request(
-        &mut self,
-        node: NodeLane,
-        request: &InFlightRequest,
-        result: Result<Response, RequestFailure>,
-    ) {
-        if let Purpose::Client(token) = request.purpose {
-            let InFlightRequest { api, sent_at, .. } = *request;
-            self.completed.push_back(ClientResponse { token, node, api, sent_at, result });
         }
     }
 }

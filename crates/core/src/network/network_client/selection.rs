@@ -146,7 +146,9 @@ impl NetworkClient {
     pub fn any_connected(&self, now: Instant) -> bool {
         let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
         connected.any(|(node, state)| {
-            node.lane == Lane::Main || state.in_flight() > 0 || now < state.last_used() + self.request_timeout
+            node.lane == Lane::Main
+                || state.in_flight() > 0
+                || now < state.last_used() + self.settings.request_timeout
         })
     }
 
@@ -195,7 +197,9 @@ impl NetworkClient {
         let unresponsive = state.responsiveness.is_unresponsive();
         match state.state {
             ConnectionState::Ready
-                if state.is_ready(now) && state.in_flight() < self.in_flight_limit && !unresponsive =>
+                if state.is_ready(now)
+                    && state.in_flight() < self.settings.in_flight_limit
+                    && !unresponsive =>
             {
                 Some((u8::from(state.broker.is_retiring), NodeReadiness::Ready))
             }

@@ -51,11 +51,11 @@ impl NetworkClient {
 
     fn next_timeout_of(&self, node: NodeLane, state: &NodeConnection) -> Instant {
         let idle = if is_idle(node, state) {
-            state.last_used() + self.connections_max_idle
+            state.last_used() + self.settings.connections_max_idle
         } else {
             Instant::FAR_FUTURE
         };
-        let unresponsive_at = self.suspicion_floor.and_then(|floor| state.unresponsive_at(floor));
+        let unresponsive_at = self.settings.min_silence.and_then(|floor| state.unresponsive_at(floor));
         let timeouts = [
             unresponsive_at.unwrap_or(Instant::FAR_FUTURE),
             state.lookup_at(),
@@ -75,13 +75,16 @@ impl NetworkClient {
         let idle = self.nodes.iter().filter(|(node, state)| is_idle(*node, state));
         let oldest =
             idle.min_by_key(|(_, state)| state.last_used()).map(|(node, state)| (node, state.last_used()));
-        if let Some((node, _)) = oldest.filter(|(_, used)| now >= *used + self.connections_max_idle) {
+        if let Some((node, _)) = oldest.filter(|(_, used)| now >= *used + self.settings.connections_max_idle)
+        {
             self.disconnect(node, DisconnectCause::Idle, "idle for connections.max.idle.ms", now);
         }
     }
 
     fn check_silence(&mut self, node: NodeLane, now: Instant) {
-        let (Some(floor), Some(state)) = (self.suspicion_floor, self.nodes.get_mut(node)) else { return };
+        let (Some(floor), Some(state)) = (self.settings.min_silence, self.nodes.get_mut(node)) else {
+            return;
+        };
         if state.unresponsive_at(floor).is_some_and(|at| now >= at) {
             let since = match state.state {
                 ConnectionState::Ready => state.oldest().map_or(now, |oldest| oldest.sent_at),
@@ -110,7 +113,7 @@ impl NetworkClient {
             return;
         }
         // The broker was only slow. For a while, its next silence is not taken as a sign that it has moved.
-        state.addresses.may_follow_name_at = now + self.request_timeout;
+        state.addresses.may_follow_name_at = now + self.settings.request_timeout;
         if !self.is_unresponsive(node.id) {
             self.responsiveness_changes += 1;
             let address = self.address(node);
