@@ -31,7 +31,6 @@ use self::settings::NetworkSettings;
 use super::channel::Purpose;
 use super::cluster_connection_states::ClusterConnectionStates;
 use super::connection_metrics::ConnectionMetrics;
-use super::handshake::{HandshakeError, HandshakeInput};
 use super::node_connection::NodeConnection;
 use super::{
     ClientResponse, ConnectionState, FetchSample, Lane, NodeId, NodeLane, OtherCluster, SizeController,
@@ -81,35 +80,18 @@ impl NetworkClient {
     pub fn handle_event(&mut self, event: Event, now: Instant) {
         self.metrics.note_event(&event, now);
         match event {
-            Event::Resolved { node, host, result } => {
-                let result = result.and_then(|addresses| self.settings.keep_family(addresses));
-                self.handle_resolved(node, &host, &result, now);
-            }
+            Event::Resolved { node, host, result } => self.handle_resolved(node, &host, result, now),
             Event::Connected { connection } => self.handle_connected(connection, now),
-            Event::Received { connection, frame } => self.handle_received(connection, frame, now),
+            Event::TlsFailed { connection, reason, is_wrong_protocol } => {
+                self.handle_tls_failure(connection, reason, is_wrong_protocol, now);
+            }
+            Event::Sasl { connection, step } => self.handle_sasl_step(connection, step, now),
             Event::Transmitted { connection } => self.handle_transmitted(connection, now),
+            Event::Progressed { connection } => self.handle_progressed(connection, now),
+            Event::Received { connection, frame } => self.handle_received(connection, frame, now),
             Event::Disconnected { connection, reason, .. } => {
                 self.handle_disconnected(connection, &reason, now);
             }
-            Event::TlsFailed { connection, reason, is_wrong_protocol } => {
-                let Some(node) = self.nodes.node_of(connection) else { return };
-                if self.state(node) == ConnectionState::Ready {
-                    // Both sides have accepted each other, so this is no failed authentication (behaviour security_61).
-                    return self.disconnect(node, DisconnectCause::Lost, &reason, now);
-                }
-                let error = HandshakeError::Authentication {
-                    code: None,
-                    reason,
-                    is_retriable: false,
-                    is_wrong_protocol,
-                };
-                self.fail_handshake(node, connection, &error, now);
-            }
-            Event::Sasl { connection, step } => {
-                let Some(node) = self.nodes.node_of(connection) else { return };
-                self.continue_handshake(node, connection, HandshakeInput::Sasl(step), now);
-            }
-            Event::Progressed { connection } => self.handle_progressed(connection, now),
             Event::JobEnded(_) => {}
         }
     }
