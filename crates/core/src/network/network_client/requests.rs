@@ -1,16 +1,26 @@
 //! Sends requests, and matches them with their responses.
+//!
+//! Each accepted request gets exactly one result, in one of four ways:
+//!
+//! * It cannot be encoded in a version that the broker supports. It then fails at once, and is never in flight.
+//! * Its response arrives. A broker responds in the order of the requests, so the correlation id is only checked, and never searched for.
+//! * It expects no response (acks=0), and the socket has taken it.
+//! * Its connection ends, and `disconnect` fails it.
+//!
+//! In the last three cases, the request leaves those in flight in the same call that queues its result, so it cannot get a second one.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::{ApiKey, Decoder, VersionRange, decode_response_header};
+use milena_protocol::{ApiKey, Decoder, Frame, VersionRange, decode_response_header};
 
 use super::NetworkClient;
 use super::state_change::DisconnectCause;
 use crate::invariant::bug;
 use crate::network::channel::{InFlightRequest, Purpose};
 use crate::network::handshake::HandshakeInput;
+use crate::network::node_connection::NodeConnection;
 use crate::network::{
     ClientRequest, ClientResponse, ConnectionId, ConnectionState, NodeApiVersions, NodeLane, RequestFailure,
     RequestOwner, RequestToken, Response,
@@ -36,9 +46,8 @@ impl NetworkClient {
 
     /// Whether [`send`](Self::send) would accept a request.
     pub fn can_send(&self, node: impl Into<NodeLane>, now: Instant) -> bool {
-        self.nodes
-            .get(node.into())
-            .is_some_and(|state| state.is_ready(now) && state.in_flight() < self.settings.in_flight_limit)
+        let Some(state) = self.nodes.get(node.into()) else { return false };
+        state.is_ready(now) && state.in_flight() < self.settings.in_flight_limit
     }
 
     /// Sends a request. It gets exactly one [`ClientResponse`].
@@ -67,49 +76,68 @@ impl NetworkClient {
         request: &ClientRequest,
         now: Instant,
     ) -> RequestToken {
-        let token = self.next_token(owner);
-        let api = request.request.api_key();
-        let both = request.versions.intersect(request.request.versions()).unwrap_or(VersionRange::EMPTY);
+        let token = self.ids.next_token(owner);
         let correlation_id = self.ids.next_correlation();
-        let frame = self.api_version_for(node, api, both).and_then(|version| {
-            let frame = request.request.encode(version, correlation_id, &self.settings.client_id);
-            Ok((version, frame.map_err(|error| RequestFailure::Encode(Arc::new(error)))?))
-        });
-        match frame {
-            Ok((version, frame)) => {
-                let in_flight = InFlightRequest {
-                    purpose: Purpose::Client(token),
-                    correlation_id,
-                    api,
-                    version,
-                    sent_at: now,
-                    bytes: frame.len(),
-                    fetch_bytes: request.fetch_bytes,
-                    timeout: request.timeout,
-                    may_wait: request.may_wait,
-                    expects_response: request.expects_response,
-                    may_repeat: request.may_repeat,
-                };
-                if let Some(state) = self.nodes.get_mut(node)
-                    && let Some(channel) = &mut state.channel
-                {
-                    channel.last_used = now;
-                    self.output.push_command(channel.transmit(in_flight, frame));
-                } else {
-                    bug!("{node:?} has API versions, but no socket");
-                }
-            }
+        let api = request.request.api_key();
+        let (version, frame) = match self.encode_request(node, request, correlation_id) {
+            Ok(encoded) => encoded,
             Err(failure) => {
-                let response = ClientResponse { token, node, api, sent_at: now, result: Err(failure) };
-                self.output.abort_request(response);
+                // The owner gets this failure like any other result, so it needs only one place to handle them all.
+                self.output.abort_request(ClientResponse {
+                    token,
+                    node,
+                    api,
+                    sent_at: now,
+                    result: Err(failure),
+                });
+                return token;
             }
-        }
+        };
+        let Some(NodeConnection { channel: Some(channel), .. }) = self.nodes.get_mut(node) else {
+            bug!("{node:?} has API versions, but no socket");
+            return token;
+        };
+        let in_flight = InFlightRequest {
+            purpose: Purpose::Client(token),
+            correlation_id,
+            api,
+            version,
+            sent_at: now,
+            bytes: frame.len(),
+            fetch_bytes: request.fetch_bytes,
+            timeout: request.timeout,
+            may_wait: request.may_wait,
+            expects_response: request.expects_response,
+            may_repeat: request.may_repeat,
+        };
+        channel.last_used = now;
+        self.output.push_command(channel.transmit(in_flight, frame));
         token
+    }
+
+    /// Encodes a request in the newest version that its owner allows, and that both this client and the broker support. Returns that
+    /// version and the frame.
+    fn encode_request(
+        &self,
+        node: NodeLane,
+        request: &ClientRequest,
+        correlation_id: i32,
+    ) -> Result<(i16, Frame), RequestFailure> {
+        let message = &request.request;
+        let allowed = request.versions.intersect(message.versions()).unwrap_or(VersionRange::EMPTY);
+        let version = self.api_version_for(node, message.api_key(), allowed)?;
+        match message.encode(version, correlation_id, &self.settings.client_id) {
+            Ok(frame) => Ok((version, frame)),
+            Err(error) => Err(RequestFailure::Encode(Arc::new(error))),
+        }
     }
 
     /// The API versions of a connected node.
     pub fn api_versions(&self, node: impl Into<NodeLane>) -> Option<&NodeApiVersions> {
-        let state = self.nodes.get(node.into()).filter(|state| state.state == ConnectionState::Ready)?;
+        let state = self.nodes.get(node.into())?;
+        if state.state != ConnectionState::Ready {
+            return None;
+        }
         Some(state.channel.as_ref()?.handshake.versions())
     }
 
@@ -127,14 +155,16 @@ impl NetworkClient {
         let broker = self.api_versions(node).and_then(|versions| versions.versions(api));
         // Do not use versions that Kafka may still change, unless the request has no others.
         let client = client.intersect(api.stable_versions()).unwrap_or(client);
-        broker.and_then(|broker| broker.intersect(client)).map(|both| both.max).ok_or_else(|| {
-            let broker = broker.unwrap_or(VersionRange::EMPTY).to_string();
-            RequestFailure::UnsupportedVersion {
-                node_address: self.address(node),
-                api,
-                broker,
-                client: client.to_string(),
-            }
+        if let Some(broker) = broker
+            && let Some(common) = broker.intersect(client)
+        {
+            return Ok(common.max);
+        }
+        Err(RequestFailure::UnsupportedVersion {
+            node_address: self.address(node),
+            api,
+            broker: broker.unwrap_or(VersionRange::EMPTY).to_string(),
+            client: client.to_string(),
         })
     }
 
@@ -145,23 +175,22 @@ impl NetworkClient {
         }
     }
 
+    /// Completes a request that expects no response (acks=0), because the socket has taken it.
     pub(super) fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.last_used = now;
-        if let Some(written) = channel.in_flight.take_written() {
-            self.output.complete_request(
-                node,
-                &written,
-                Ok(response_to(&written, Bytes::new(), self.settings.max_response_size)),
-            );
-            if self.in_flight(node) == 0 {
-                // With acks=0 no response will show that the broker is alive.
-                self.mark_responsive(node, now);
-            }
+        let Some(request) = channel.in_flight.take_written() else { return };
+        let response = response_to(&request, Bytes::new(), self.settings.max_response_size);
+        self.output.complete_request(node, &request, Ok(response));
+        // With acks=0 no response will show that the broker is alive, so it has to be enough that nothing is waiting any more.
+        if state.in_flight() == 0 {
+            self.mark_responsive(node, now);
         }
     }
 
+    /// Handles bytes that are still moving on a slow link. They show that the broker is alive, so they restart the timeouts of the
+    /// requests in flight. Sending those again would only make the link slower (behaviours unhealthy_60, unhealthy_65).
     pub(super) fn handle_progressed(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
@@ -170,26 +199,27 @@ impl NetworkClient {
         self.mark_responsive(node, now);
     }
 
+    /// Passes a response to the handshake, or to the owner of its request.
     pub(super) fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
-        let step_timeout = self.settings.handshake_timeout();
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
-        let body = match channel.in_flight.next_to_answer() {
-            None => Err("received a response without a request".to_owned()),
-            Some(request) if request.purpose == Purpose::BareToken => Ok(frame),
-            Some(request) => body_of(frame, request),
-        };
-        let body = match body {
+        // The request stays in flight until the frame is known to be its response. Otherwise `disconnect` could not fail it, and its owner
+        // would never get a result.
+        let body = match body_of(frame, channel.in_flight.next_to_answer()) {
             Ok(body) => body,
             Err(reason) => return self.disconnect(node, DisconnectCause::ProtocolViolation, &reason, now),
         };
         let Some(request) = channel.in_flight.take_answered() else {
             return bug!("{node:?} has lost the request of a response");
         };
+        // Repeated logins must not keep an idle connection open (behaviour security_29).
         if !request.is_handshake() {
             channel.last_used = now;
         }
-        let transfer_time = channel.receiving_since.take().map_or(Duration::ZERO, |since| now - since);
+        let transfer_time = match channel.receiving_since.take() {
+            Some(since) => now - since,
+            None => Duration::ZERO,
+        };
         if request.fetch_bytes.is_some() {
             state.sizes.on_fetch_response(body.len(), transfer_time);
         }
@@ -197,8 +227,8 @@ impl NetworkClient {
         state.note_response(&request, self.settings.min_silence, now);
         if request.is_handshake() {
             // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
-            state.setup.deadline = Some(now + step_timeout);
-            // The broker still counts as unresponsive: a broker that answers may still fail the handshake.
+            state.setup.deadline = Some(now + self.settings.handshake_timeout());
+            // An unresponsive broker keeps its mark until the handshake is complete, because it may answer and still refuse the client.
             self.continue_handshake(node, connection, HandshakeInput::Response(&response), now);
         } else {
             self.mark_responsive(node, now);
@@ -209,8 +239,15 @@ impl NetworkClient {
     }
 }
 
-/// Returns the body of a response after checking that it belongs to `request`.
-fn body_of(frame: Bytes, request: &InFlightRequest) -> Result<Bytes, String> {
+/// Returns the body of a response after checking that it belongs to `request`, the oldest one that expects a response.
+///
+/// # Errors
+/// How the broker has violated the protocol. No later response on this connection could be matched with its request either.
+fn body_of(frame: Bytes, request: Option<&InFlightRequest>) -> Result<Bytes, String> {
+    let Some(request) = request else { return Err("received a response without a request".to_owned()) };
+    if request.purpose == Purpose::BareToken {
+        return Ok(frame);
+    }
     let mut decoder = Decoder::new(frame);
     let correlation_id = decode_response_header(&mut decoder, request.api, request.version)
         .map_err(|error| format!("cannot decode the response header: {error}"))?;
@@ -221,6 +258,8 @@ fn body_of(frame: Bytes, request: &InFlightRequest) -> Result<Bytes, String> {
     decoder.raw(decoder.remaining(), "ResponseBody").map_err(|error| error.to_string())
 }
 
+/// Adds the limit for decoding to a body. An array element of a few bytes can need a hundred bytes of memory, so without a limit a hostile
+/// broker could make the client allocate many times the size of a response, even before the login.
 fn response_to(request: &InFlightRequest, body: Bytes, max_response_size: usize) -> Response {
     let elements_max = if request.is_handshake() {
         HANDSHAKE_ELEMENTS_MAX
