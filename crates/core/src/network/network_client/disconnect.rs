@@ -1,4 +1,17 @@
 //! How connections end, and how their requests in flight fail.
+//!
+//! Every connection and every attempt to connect ends in `disconnect`, whether the broker, a timeout or the client ends it. The
+//! [`DisconnectCause`] decides what follows for the node:
+//!
+//! | cause | reconnect backoff | unresponsive afterwards | smaller requests and fetches |
+//! |---|---|---|---|
+//! | `Idle`, `Dropped` | no | no, and an earlier mark is removed | no |
+//! | `SetupFailed`, `AuthenticationFailed`, `Misrouted` | yes | yes | no |
+//! | `Lost`, `FirstRequestDropped`, `RequestTimedOut` | yes | if a request was in flight | if a produce request or a fetch was in flight |
+//! | `ProtocolViolation`, `Abandoned` | yes | if a request was in flight | no |
+//!
+//! Except in the first row, a node that was already unresponsive stays so. Nothing is sent again here: the owner of a failed request
+//! decides that, because the broker may have processed it.
 
 use std::sync::Arc;
 
@@ -11,7 +24,7 @@ use crate::network::channel::{Channel, InFlightRequests};
 use crate::network::node_connection::NodeConnection;
 use crate::network::outage::FailedAttempt;
 use crate::network::size_controller::Failure;
-use crate::network::{ConnectionId, ConnectionState, NodeId, NodeLane, RequestFailure};
+use crate::network::{ConnectionId, ConnectionState, NodeId, NodeLane, RequestFailure, SizeController};
 use crate::time::Instant;
 
 impl NetworkClient {
@@ -27,12 +40,16 @@ impl NetworkClient {
         }
     }
 
-    /// Whether a connection that has carried batches with acks=0 still expects a response. An unresponsive broker does not count.
+    /// Whether closing the client now could lose batches that were sent with acks=0 (behaviour unhealthy_69).
+    ///
+    /// Such batches count as delivered when the socket has taken them. If a response to another request then arrives at the closed socket,
+    /// TCP resets the connection, and the broker loses what it has not read yet. An unresponsive broker does not count, because its
+    /// response may never come.
     pub(crate) fn may_lose_writes(&self) -> bool {
-        let responsive = self.nodes.iter().filter(|(_, state)| !state.responsiveness.is_unresponsive());
-        responsive
-            .filter_map(|(_, state)| state.channel.as_ref())
-            .any(|channel| channel.in_flight.may_lose_writes())
+        self.nodes.iter().any(|(_, state)| match &state.channel {
+            Some(channel) => channel.in_flight.may_lose_writes() && !state.responsiveness.is_unresponsive(),
+            None => false,
+        })
     }
 
     /// Closes a connection after a response that cannot be decoded. What follows on it cannot be trusted.
@@ -74,7 +91,11 @@ impl NetworkClient {
         if now < overdue_at {
             return overdue_at;
         }
-        tracing::info!(node = node.id, address = %state.broker.address, "the connection has slowed down: reducing the fetch size");
+        tracing::info!(
+            node = node.id,
+            address = %state.broker.address,
+            "the connection has slowed down: reducing the fetch size"
+        );
         if let Some(bytes) = in_flight.largest_controlled_size() {
             state.sizes.on_failure(Failure::TimedOut, bytes);
         }
@@ -82,121 +103,130 @@ impl NetworkClient {
         Instant::FAR_FUTURE
     }
 
+    /// Handles a socket that could not connect, or an open connection that the driver has lost.
     pub(super) fn handle_disconnected(&mut self, connection: ConnectionId, reason: &str, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
-        if state.addresses.race.sockets().any(|opening| opening == connection) {
-            let others = state.addresses.race.lost(connection);
-            self.metrics.note_end(connection, reason);
-            self.close_socket(connection);
-            if !others {
-                self.handle_failed_connect(node, reason, now);
-            }
-        } else {
-            self.handle_hang_up(node, reason, now);
+        let was_connecting = state.addresses.race.sockets().any(|socket| socket == connection);
+        if !was_connecting {
+            return self.handle_hang_up(node, reason, now);
+        }
+        let waits_for_other_sockets = state.addresses.race.lost(connection);
+        self.metrics.note_end(connection, reason);
+        self.close_socket(connection);
+        if !waits_for_other_sockets {
+            self.handle_failed_connect(node, reason, now);
         }
     }
 
     /// Handles a connection that the broker or the network has closed, and explains it if the settings may be the cause.
     fn handle_hang_up(&mut self, node: NodeLane, reason: &str, now: Instant) {
-        let may_lack_login = !self.settings.has_sasl() && !self.was_bootstrapped;
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        let was_checked = std::mem::take(&mut state.next_handshake.may_require_sasl);
+        let has_asked_about_sasl = std::mem::take(&mut state.next_handshake.may_require_sasl);
         if state.state == ConnectionState::CheckingApiVersions {
-            let explained = state.note_hang_up(reason, self.settings.security.has_tls);
-            return self.disconnect(
-                node,
-                DisconnectCause::SetupFailed,
-                explained.as_deref().unwrap_or(reason),
-                now,
-            );
+            let explanation = state.note_hang_up(reason, self.settings.security.has_tls);
+            let reason = explanation.as_deref().unwrap_or(reason);
+            return self.disconnect(node, DisconnectCause::SetupFailed, reason, now);
         }
-        let knows_sasl = state
-            .channel
-            .as_ref()
-            .is_some_and(|channel| channel.handshake.versions().versions(ApiKey::SaslHandshake).is_some());
-        state.next_handshake.may_require_sasl =
-            may_lack_login && knows_sasl && !was_checked && state.in_flight() > 0;
-        let cause = if state.next_handshake.may_require_sasl {
-            DisconnectCause::FirstRequestDropped
-        } else {
-            DisconnectCause::Lost
+        // A SASL listener answers ApiVersions without a login, so the handshake of a client without SASL succeeds. The broker then closes
+        // the connection at the first real request, and does not say why. A broker that stops looks the same. So the next handshake asks
+        // whether the listener requires a login, and the user gets an error that names security.protocol instead of a timeout.
+        //
+        // There is no need to ask once a broker has returned metadata without a login, or if this connection has already asked.
+        let may_lack_login = !self.settings.has_sasl() && !self.was_bootstrapped;
+        let can_ask_about_sasl = match &state.channel {
+            Some(channel) => channel.handshake.versions().versions(ApiKey::SaslHandshake).is_some(),
+            None => false,
         };
-        self.disconnect(node, cause, reason, now);
+        if may_lack_login && can_ask_about_sasl && !has_asked_about_sasl && state.in_flight() > 0 {
+            state.next_handshake.may_require_sasl = true;
+            self.disconnect(node, DisconnectCause::FirstRequestDropped, reason, now);
+        } else {
+            self.disconnect(node, DisconnectCause::Lost, reason, now);
+        }
     }
 
-    /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (behaviour connections_19).
+    /// Closes a node's connection or connection attempt, and fails all its requests in flight in order (behaviour connections_19). Does
+    /// nothing if the node is unknown or already disconnected.
     pub(super) fn disconnect(&mut self, node: NodeLane, cause: DisconnectCause, reason: &str, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
         if state.state == ConnectionState::Disconnected {
             return;
         }
+        // `note_end` resets the state and takes the requests in flight, so these facts are read first.
+        let unanswered_since = unanswered_since(state, cause);
+        let has_worked =
+            state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
+        let is_retiring = state.broker.is_retiring;
+
+        // If the host has reported another cluster earlier, this attempt has not confirmed that. An outdated report must not make the
+        // client change its cluster.
         if cause == DisconnectCause::SetupFailed {
             state.addresses.other_clusters.clear();
         }
-        let unwanted = matches!(cause, DisconnectCause::Idle | DisconnectCause::Dropped);
-        // A broker that has unanswered requests or fails the handshake counts as unresponsive.
-        let unanswered_since = state.oldest().map(|oldest| oldest.sent_at);
-        let has_setup_failed = matches!(
-            cause,
-            DisconnectCause::SetupFailed
-                | DisconnectCause::Misrouted
-                | DisconnectCause::AuthenticationFailed { .. }
-        );
-        let unanswered_since = unanswered_since.or(has_setup_failed.then_some(state.setup.started_at));
-        if unwanted && state.responsiveness.unresponsive_since.take().is_some() {
+        // The client may never use this connection again, and then no response could remove the mark.
+        if cause.is_voluntary() && state.responsiveness.is_unresponsive() {
+            state.responsiveness.unresponsive_since = None;
             self.responsiveness_changes += 1;
         }
-        let has_worked =
-            state.state == ConnectionState::Ready && cause != DisconnectCause::FirstRequestDropped;
-        let channel = state.note_end(!unwanted, &self.settings.backoffs, &mut self.rng, now);
-        let retiring = state.broker.is_retiring;
-        if let Some(bytes) = channel.as_ref().and_then(|channel| channel.in_flight.largest_controlled_size())
-        {
-            match cause {
-                DisconnectCause::RequestTimedOut => state.sizes.on_failure(Failure::TimedOut, bytes),
-                DisconnectCause::Lost | DisconnectCause::FirstRequestDropped => {
-                    state.sizes.on_failure(Failure::Closed, bytes);
-                }
-                _ => {}
-            }
-        }
-        let open = channel.iter().map(|channel| channel.id).chain(state.addresses.race.end());
-        for connection in open.collect::<Vec<_>>() {
-            self.metrics.note_end(connection, reason);
-            self.close_socket(connection);
-        }
+
+        let channel = state.note_end(!cause.is_voluntary(), &self.settings.backoffs, &mut self.rng, now);
+        let connecting_sockets = state.addresses.race.end();
         if let Some(channel) = channel {
+            reduce_sizes(&mut state.sizes, &channel.in_flight, cause);
+            self.metrics.note_end(channel.id, reason);
+            self.close_socket(channel.id);
             self.fail_requests(node, channel.in_flight, cause, reason, now);
         }
+        for socket in connecting_sockets {
+            self.metrics.note_end(socket, reason);
+            self.close_socket(socket);
+        }
+
         let change = StateChange::Disconnected { cause, reason: reason.into() };
         let change = NodeStateChange { node, address: self.address(node), change };
-        if let (Some(failure), Some(state)) = (change.failure(), self.nodes.get_mut(node)) {
-            state.outage.note_failure(&failure);
-            state.outage.recent_failure = Some(
-                change
-                    .authentication_failure()
-                    .map_or(FailedAttempt::Unreachable, FailedAttempt::AuthenticationFailed),
-            );
-            self.warn_of_outage(node, now);
-        }
+        self.record_failure(&change, now);
+        // The client concludes that no broker is reachable, or that none accepts its login, from the last failure of each node. While
+        // this connection worked, the client may have had no reason to try the others again. Suppose that broker 2 refused the login an
+        // hour ago, and broker 1 restarts now. If that refusal still counted, all queued records would fail with an authentication error.
         if has_worked {
             self.nodes.forget_recent_failures();
         }
         self.output.push_state_change(change);
-        if let Some(since) = unanswered_since.filter(|_| !unwanted && self.settings.min_silence.is_some()) {
+
+        if let Some(since) = unanswered_since
+            && self.settings.min_silence.is_some()
+        {
             self.mark_unresponsive(node, now - since, now);
         }
-        if retiring {
+        if is_retiring {
             self.nodes.remove(node);
         }
     }
 
+    /// If `change` is a failure, remembers it as the reason why its node is unavailable, and logs a warning if one is due.
+    fn record_failure(&mut self, change: &NodeStateChange, now: Instant) {
+        let Some(description) = change.failure() else { return };
+        let Some(state) = self.nodes.get_mut(change.node) else { return };
+        state.outage.note_failure(&description);
+        state.outage.recent_failure = Some(match change.authentication_failure() {
+            Some(failure) => FailedAttempt::AuthenticationFailed(failure),
+            None => FailedAttempt::Unreachable,
+        });
+        self.warn_of_outage(change.node, now);
+    }
+
+    /// Closes one socket, and ignores its later events. The state of its node does not change.
     pub(super) fn close_socket(&mut self, connection: ConnectionId) {
         self.nodes.unbind(connection);
         // The driver ignores this command if the connection has already ended.
         self.output.push_command(Command::Close { connection });
     }
 
+    /// Fails the requests of a connection that has ended, oldest first.
+    ///
+    /// A timeout closes the whole connection, because responses come in order and none can overtake the missing one. But only a request
+    /// whose own timeout has passed is reported as timed out. If requests with a timeout of 30 s were sent at 0 s and at 20 s, the first
+    /// one fails with `TimedOut` at 30 s, and the second one with `Disconnected`.
     fn fail_requests(
         &mut self,
         node: NodeLane,
@@ -208,17 +238,43 @@ impl NetworkClient {
         let node_address = self.address(node);
         let reason: Arc<str> = reason.into();
         while let Some(request) = requests.pop_oldest() {
-            let timed_out = cause == DisconnectCause::RequestTimedOut && now >= request.deadline();
+            let has_timed_out = cause == DisconnectCause::RequestTimedOut && now >= request.deadline();
             if cause != DisconnectCause::Dropped {
-                self.metrics.note_failure(node.id, request.api, timed_out);
+                self.metrics.note_failure(node.id, request.api, has_timed_out);
             }
             let node_address = Arc::clone(&node_address);
-            let failure = if timed_out {
+            let failure = if has_timed_out {
                 RequestFailure::TimedOut { node_address, timeout: request.timeout }
             } else {
                 RequestFailure::Disconnected { node_address, reason: Arc::clone(&reason) }
             };
             self.output.complete_request(node, &request, Err(failure));
         }
+    }
+}
+
+/// Returns since when the client has been waiting in vain on a connection that ends now. `None` if the end does not make the node
+/// unresponsive. For example, a broker that closes an idle connection has left nothing unanswered.
+fn unanswered_since(state: &NodeConnection, cause: DisconnectCause) -> Option<Instant> {
+    if cause.is_voluntary() {
+        return None;
+    }
+    match state.oldest() {
+        Some(oldest) => Some(oldest.sent_at),
+        None if cause.is_setup_failure() => Some(state.setup.started_at),
+        None => None,
+    }
+}
+
+/// Makes the next produce requests or fetches smaller if the size of those in flight may have ended the connection. A link can be too
+/// slow for a large request, and a proxy can close the connection at a large response. The same size would then fail again forever.
+fn reduce_sizes(sizes: &mut SizeController, in_flight: &InFlightRequests, cause: DisconnectCause) {
+    let failure = match cause {
+        DisconnectCause::RequestTimedOut => Failure::TimedOut,
+        DisconnectCause::Lost | DisconnectCause::FirstRequestDropped => Failure::Closed,
+        _ => return,
+    };
+    if let Some(bytes) = in_flight.largest_controlled_size() {
+        sizes.on_failure(failure, bytes);
     }
 }

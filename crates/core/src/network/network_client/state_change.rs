@@ -104,3 +104,16 @@ pub enum DisconnectCause {
     /// The client no longer needed it: the node has left the metadata or has another address, or the client was closed.
     Dropped,
 }
+
+impl DisconnectCause {
+    /// Whether the client has closed the connection for reasons of its own, and not because the node has failed or is silent. Such an
+    /// end starts no reconnect backoff, and does not make the node unresponsive.
+    pub(super) fn is_voluntary(self) -> bool {
+        matches!(self, Self::Idle | Self::Dropped)
+    }
+
+    /// Whether the client could not connect or log in.
+    pub(super) fn is_setup_failure(self) -> bool {
+        matches!(self, Self::SetupFailed | Self::Misrouted | Self::AuthenticationFailed { .. })
+    }
+}
