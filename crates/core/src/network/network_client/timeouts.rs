@@ -1,43 +1,94 @@
-//! The timers of the connections, and brokers that are silent.
+//! The timers of the connections, and the mark of a broker that has been silent for too long.
+//!
+//! There is no queue of timers. Each [`ConnectionTimer`] is computed from the present state of its connection, and
+//! [`NetworkClient::next_timeout`] and [`NetworkClient::poll`] use the same computation. So the driver wakes up exactly when there is
+//! something to do. In return, handling a timer must change the state that made it due, or the driver would never sleep.
+//!
+//! `responsiveness.rs` decides how long a silence may last, and explains why the mark may trigger only harmless precautions.
 
 use std::time::Duration;
 
 use super::NetworkClient;
+use super::node_list::is_bootstrap_address;
+use super::settings::NetworkSettings;
 use super::state_change::{DisconnectCause, StateChange};
 use crate::network::node_connection::NodeConnection;
 use crate::network::{ConnectionState, Lane, NodeId, NodeLane};
 use crate::time::Instant;
 
+/// Something that the client does for a connection at a certain time, unless an event comes first.
+#[derive(Clone, Copy, Debug)]
+enum ConnectionTimer {
+    /// The node has been silent for so long that it counts as unresponsive.
+    Silence,
+    /// The client has been trying to connect for so long that it logs a warning.
+    OutageWarning,
+    /// An open connection is unresponsive, so the client checks whether its host has a new address (behaviour connections_60).
+    NameLookup,
+    /// The DNS lookup, the socket or a step of the handshake has timed out.
+    SetupTimeout,
+    /// No socket has connected yet, so the client opens another one in parallel.
+    NextSocket,
+    /// A request in flight has timed out.
+    RequestTimeout,
+    /// The connection may lead to the wrong broker, and its last request has ended (behaviour metadata_69).
+    Replacement,
+    /// The SASL session is about to expire, and the last request has ended.
+    SessionRenewal,
+}
+
+impl ConnectionTimer {
+    /// The timers that leave the sockets as they are. A poll handles all that are due, in this order, because each can affect the next:
+    /// a connection that has just become unresponsive can have its name looked up in the same poll.
+    const PRECAUTIONS: [Self; 3] = [Self::Silence, Self::OutageWarning, Self::NameLookup];
+
+    /// The timers that open, close or write to a socket. A poll handles only the first one that is due, because that one changes the
+    /// state from which the others were computed.
+    const TRANSITIONS: [Self; 5] =
+        [Self::SetupTimeout, Self::NextSocket, Self::RequestTimeout, Self::Replacement, Self::SessionRenewal];
+
+    /// When the timer is due. [`Instant::FAR_FUTURE`] if it does not run in this state.
+    fn due_at(self, state: &NodeConnection, settings: &NetworkSettings) -> Instant {
+        match self {
+            Self::Silence => match settings.min_silence {
+                Some(min_silence) => state.unresponsive_at(min_silence).unwrap_or(Instant::FAR_FUTURE),
+                None => Instant::FAR_FUTURE,
+            },
+            // This timer runs only while the client is connecting, because during the backoff it may no longer need the node. An attempt
+            // that fails immediately logs its warning when it ends.
+            Self::OutageWarning => match state.state {
+                ConnectionState::Connecting | ConnectionState::CheckingApiVersions => state.outage.warn_at(),
+                ConnectionState::Disconnected | ConnectionState::Ready => Instant::FAR_FUTURE,
+            },
+            Self::NameLookup => state.lookup_at(),
+            Self::SetupTimeout => state.setup.deadline.unwrap_or(Instant::FAR_FUTURE),
+            Self::NextSocket => state.addresses.race.next_at(),
+            Self::RequestTimeout => state.next_deadline(),
+            Self::Replacement => state.replace_at(),
+            Self::SessionRenewal => state.renew_at(),
+        }
+    }
+}
+
 impl NetworkClient {
     /// Handles the timeouts that are due. The client calls it in each turn, after the events.
     pub fn poll(&mut self, now: Instant) {
-        if self.next_timeout().is_none_or(|at| now < at) {
+        // In most turns nothing is due, and returning here saves the allocation in `ids`.
+        let Some(next_timeout) = self.next_timeout() else { return };
+        if now < next_timeout {
             return;
         }
         for node in self.nodes.ids() {
-            self.check_silence(node, now);
-            self.warn_if_unreachable(node, now);
-            if self.nodes.get(node).is_some_and(|state| now >= state.lookup_at()) {
-                self.start_lookup(node);
-            }
-            let Some(state) = self.nodes.get(node) else { continue };
-            if state.setup.deadline.is_some_and(|deadline| now >= deadline) {
-                self.handle_setup_timeout(node, now);
-            } else if now >= state.addresses.race.next_at() {
-                if state.addresses.race.has_untried() {
-                    self.begin_attempt(node, now);
-                } else {
-                    self.retry_address(node, now);
+            for timer in ConnectionTimer::PRECAUTIONS {
+                if self.is_due(timer, node, now) {
+                    self.handle_timer(timer, node, now);
                 }
-            } else if now >= state.next_deadline() {
-                let reason = "no response within the request timeout";
-                self.disconnect(node, DisconnectCause::RequestTimedOut, reason, now);
-            } else if now >= state.replace_at() {
-                tracing::info!(node = node.id, address = %state.broker.address, "the broker keeps denying that it is the leader or coordinator, contrary to the \
-                     metadata: reconnecting");
-                self.close(node, "it may lead to another broker", now);
-            } else if now >= state.renew_at() {
-                self.renew_session(node, now);
+            }
+            for timer in ConnectionTimer::TRANSITIONS {
+                if self.is_due(timer, node, now) {
+                    self.handle_timer(timer, node, now);
+                    break;
+                }
             }
         }
         self.close_idle(now);
@@ -45,55 +96,121 @@ impl NetworkClient {
 
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub fn next_timeout(&self) -> Option<Instant> {
-        let due = self.nodes.iter().map(|(node, state)| self.next_timeout_of(node, state));
-        due.min().filter(|at| *at != Instant::FAR_FUTURE)
+        let mut earliest = Instant::FAR_FUTURE;
+        for (node, state) in self.nodes.iter() {
+            for timer in ConnectionTimer::PRECAUTIONS {
+                earliest = earliest.min(timer.due_at(state, &self.settings));
+            }
+            for timer in ConnectionTimer::TRANSITIONS {
+                earliest = earliest.min(timer.due_at(state, &self.settings));
+            }
+            if is_idle(node, state) {
+                earliest = earliest.min(state.last_used() + self.settings.connections_max_idle);
+            }
+        }
+        if earliest == Instant::FAR_FUTURE { None } else { Some(earliest) }
     }
 
-    fn next_timeout_of(&self, node: NodeLane, state: &NodeConnection) -> Instant {
-        let idle = if is_idle(node, state) {
-            state.last_used() + self.settings.connections_max_idle
-        } else {
-            Instant::FAR_FUTURE
-        };
-        let unresponsive_at = self.settings.min_silence.and_then(|floor| state.unresponsive_at(floor));
-        let timeouts = [
-            unresponsive_at.unwrap_or(Instant::FAR_FUTURE),
-            state.lookup_at(),
-            state.setup.deadline.unwrap_or(Instant::FAR_FUTURE),
-            state.addresses.race.next_at(),
-            state.next_deadline(),
-            state.replace_at(),
-            state.renew_at(),
-            idle,
-            warn_at(state),
-        ];
-        timeouts.into_iter().min().unwrap_or(Instant::FAR_FUTURE)
+    fn is_due(&self, timer: ConnectionTimer, node: NodeLane, now: Instant) -> bool {
+        self.nodes.get(node).is_some_and(|state| now >= timer.due_at(state, &self.settings))
     }
 
-    /// Closes the connection that has been idle longest, if connections.max.idle.ms has passed (Kafka: `Selector.IdleExpiryManager`).
+    fn handle_timer(&mut self, timer: ConnectionTimer, node: NodeLane, now: Instant) {
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        match timer {
+            ConnectionTimer::Silence => {
+                let waiting_since = match state.state {
+                    ConnectionState::Ready => state.oldest().map_or(now, |oldest| oldest.sent_at),
+                    _ => state.setup.started_at,
+                };
+                self.mark_unresponsive(node, now - waiting_since, now);
+            }
+            ConnectionTimer::OutageWarning => self.warn_of_outage(node, now),
+            ConnectionTimer::NameLookup => self.start_lookup(node),
+            ConnectionTimer::SetupTimeout => self.handle_setup_timeout(node, now),
+            ConnectionTimer::NextSocket if state.addresses.race.has_untried() => {
+                self.begin_attempt(node, now)
+            }
+            ConnectionTimer::NextSocket => self.retry_address(node, now),
+            ConnectionTimer::RequestTimeout => {
+                let reason = "no response within the request timeout";
+                self.disconnect(node, DisconnectCause::RequestTimedOut, reason, now);
+            }
+            ConnectionTimer::Replacement => {
+                tracing::info!(
+                    node = node.id,
+                    address = %state.broker.address,
+                    "the broker keeps denying that it is the leader or coordinator, contrary to the metadata: reconnecting"
+                );
+                self.close(node, "it may lead to another broker", now);
+            }
+            ConnectionTimer::SessionRenewal => self.renew_session(node, now),
+        }
+    }
+
+    /// Closes the connection that has been idle longest, if connections.max.idle.ms has passed. If several have expired, the next timeout
+    /// is due at once, and each poll closes one. Kafka: `Selector.IdleExpiryManager`.
     fn close_idle(&mut self, now: Instant) {
         let idle = self.nodes.iter().filter(|(node, state)| is_idle(*node, state));
-        let oldest =
-            idle.min_by_key(|(_, state)| state.last_used()).map(|(node, state)| (node, state.last_used()));
-        if let Some((node, _)) = oldest.filter(|(_, used)| now >= *used + self.settings.connections_max_idle)
-        {
+        let Some((node, state)) = idle.min_by_key(|(_, state)| state.last_used()) else { return };
+        if now >= state.last_used() + self.settings.connections_max_idle {
             self.disconnect(node, DisconnectCause::Idle, "idle for connections.max.idle.ms", now);
         }
     }
 
-    fn check_silence(&mut self, node: NodeLane, now: Instant) {
-        let (Some(floor), Some(state)) = (self.settings.min_silence, self.nodes.get_mut(node)) else {
+    /// Logs a warning that the node cannot be reached, if one is due (behaviour connections_42).
+    pub(super) fn warn_of_outage(&mut self, node: NodeLane, now: Instant) {
+        let Some(state) = self.nodes.expected_mut(node) else { return };
+        if now < state.outage.warn_at() {
             return;
-        };
-        if state.unresponsive_at(floor).is_some_and(|at| now >= at) {
-            let since = match state.state {
-                ConnectionState::Ready => state.oldest().map_or(now, |oldest| oldest.sent_at),
-                _ => state.setup.started_at,
-            };
-            self.mark_unresponsive(node, now - since, now);
         }
+        match state.unavailability(now) {
+            // A separate log target lets a program hide this warning if it reports the problem itself, like the `milena` command.
+            Some(cause) if is_bootstrap_address(node.id) && !self.was_bootstrapped => {
+                tracing::warn!(target: "milena_core::bootstrap", "cannot reach a bootstrap address: {cause}");
+            }
+            // The client has returned to the bootstrap addresses, because it has lost all brokers.
+            Some(cause) if is_bootstrap_address(node.id) => {
+                tracing::warn!("cannot reach any known broker, nor a bootstrap address: {cause}");
+            }
+            Some(cause) => tracing::warn!("cannot reach broker {node}: {cause}"),
+            None => {}
+        }
+        state.outage.note_warning(now);
+    }
+}
+
+/// Unresponsive brokers. Each connection has its own mark, but the rest of the client asks about brokers: a broker is unresponsive while
+/// any of its lanes is marked, except for the lane to a transaction coordinator.
+impl NetworkClient {
+    /// Whether the node has not responded for longer than usual. The client then avoids the node, and only checks whether it responds
+    /// again.
+    pub fn is_unresponsive(&self, node: NodeId) -> bool {
+        self.is_unresponsive_for((node, Lane::Main).into())
     }
 
+    /// Whether the node is unresponsive for requests on this connection: either the whole broker is, or this connection is marked.
+    pub(crate) fn is_unresponsive_for(&self, node: NodeLane) -> bool {
+        self.nodes.lanes(node.id).any(|(other, state)| {
+            let is_relevant = other == node || counts_for_whole_broker(other.lane);
+            is_relevant && state.responsiveness.is_unresponsive()
+        })
+    }
+
+    /// Whether any node is unresponsive.
+    pub fn has_unresponsive_node(&self) -> bool {
+        self.nodes
+            .iter()
+            .any(|(node, state)| counts_for_whole_broker(node.lane) && state.responsiveness.is_unresponsive())
+    }
+
+    /// A number that changes when a node becomes unresponsive or is no longer unresponsive. The `Sender` compares it with an earlier
+    /// value, so that it need not look at all partitions in each turn. It may also change without such a reason.
+    pub(crate) fn responsiveness_changes(&self) -> u64 {
+        self.responsiveness_changes
+    }
+
+    /// Marks a connection that has been waiting for `silent`. Reports that, unless the broker is unresponsive already.
     pub(super) fn mark_unresponsive(&mut self, node: NodeLane, silent: Duration, now: Instant) {
         let was_unresponsive = self.is_unresponsive(node.id);
         let Some(state) = self.nodes.expected_mut(node) else { return };
@@ -106,12 +223,13 @@ impl NetworkClient {
         }
     }
 
-    /// Handles a response on this connection. The node stays unresponsive while another connection to the node is silent.
+    /// Removes the mark of a connection after a sign of life. The broker stays unresponsive while another of its lanes is marked.
     pub(super) fn mark_responsive(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
-        if state.responsiveness.unresponsive_since.take().is_none() {
+        if !state.responsiveness.is_unresponsive() {
             return;
         }
+        state.responsiveness.unresponsive_since = None;
         // The broker was only slow. For a while, its next silence is not taken as a sign that it has moved.
         state.addresses.may_follow_name_at = now + self.settings.request_timeout;
         if !self.is_unresponsive(node.id) {
@@ -121,68 +239,16 @@ impl NetworkClient {
             self.note_change(node, StateChange::RespondsAgain);
         }
     }
-
-    /// Whether the node has not responded for longer than usual. The client then avoids the node, and only checks whether it responds
-    /// again.
-    pub fn is_unresponsive(&self, node: NodeId) -> bool {
-        self.is_unresponsive_for((node, Lane::Main).into())
-    }
-
-    /// Whether the node is unresponsive for requests on this connection. A silent transaction coordinator may only wait for its
-    /// replicas, so it does not hold up the batches for the same broker.
-    pub(crate) fn is_unresponsive_for(&self, node: NodeLane) -> bool {
-        let mut lanes =
-            self.nodes.lanes(node.id).filter(|(other, _)| *other == node || other.lane != Lane::Transaction);
-        lanes.any(|(_, state)| state.responsiveness.is_unresponsive())
-    }
-
-    /// Whether any node is unresponsive.
-    pub fn has_unresponsive_node(&self) -> bool {
-        self.nodes
-            .iter()
-            .any(|(node, state)| node.lane != Lane::Transaction && state.responsiveness.is_unresponsive())
-    }
-
-    /// Changes whenever a node becomes unresponsive or is no longer unresponsive.
-    pub(crate) fn responsiveness_changes(&self) -> u64 {
-        self.responsiveness_changes
-    }
-
-    fn warn_if_unreachable(&mut self, node: NodeLane, now: Instant) {
-        if self.nodes.get(node).is_some_and(|state| now >= warn_at(state)) {
-            self.warn_of_outage(node, now);
-        }
-    }
-
-    /// Logs a warning that the node cannot be reached, if one is due.
-    pub(super) fn warn_of_outage(&mut self, node: NodeLane, now: Instant) {
-        let Some(state) = self.nodes.expected_mut(node).filter(|state| now >= state.outage.warn_at()) else {
-            return;
-        };
-        match state.unavailability(now) {
-            // A separate log target lets a program hide this warning if it reports the problem itself, like the `milena` command.
-            Some(cause) if node.id < 0 && !self.was_bootstrapped => {
-                tracing::warn!(target: "milena_core::bootstrap", "cannot reach a bootstrap address: {cause}");
-            }
-            Some(cause) if node.id < 0 => {
-                tracing::warn!("cannot reach any known broker, nor a bootstrap address: {cause}");
-            }
-            Some(cause) => tracing::warn!("cannot reach broker {node}: {cause}"),
-            None => {}
-        }
-        state.outage.note_warning(now);
-    }
 }
 
+/// Whether silence on this lane makes the broker unresponsive for all requests. A silent transaction coordinator may only be waiting for
+/// its replicas, so it must not hold up the batches for the same broker.
+fn counts_for_whole_broker(lane: Lane) -> bool {
+    lane != Lane::Transaction
+}
+
+/// Whether connections.max.idle.ms applies to the connection now. It never applies to a share session, whose end would release the records
+/// that the application is still processing.
 fn is_idle(node: NodeLane, state: &NodeConnection) -> bool {
     node.lane != Lane::Share && state.state == ConnectionState::Ready && state.in_flight() == 0
-}
-
-/// When to warn that the node cannot be reached. Only while the client is connecting: during the backoff it may no longer need the node. An
-/// attempt that fails immediately logs its warning when it ends.
-fn warn_at(state: &NodeConnection) -> Instant {
-    match state.state {
-        ConnectionState::Connecting | ConnectionState::CheckingApiVersions => state.outage.warn_at(),
-        ConnectionState::Disconnected | ConnectionState::Ready => Instant::FAR_FUTURE,
-    }
 }
