@@ -55,6 +55,51 @@ pub enum NodeReadiness {
     CanConnect,
 }
 
+/// How soon a node can probably take a request. The best case comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum NodeAvailability {
+    Ready,
+    /// The connection is ready, but the client wants to close it as soon as it is idle and a broker from the metadata is ready.
+    ReadyButRetiring,
+    /// The node is connecting, and it is too early to start another attempt in parallel.
+    Connecting,
+    CanConnect,
+    CanConnectButUnresponsive,
+    /// The node is connecting, but the current attempts have taken so long that their hosts may be dead. This ranks below the nodes that
+    /// can be connected, so that one dead bootstrap address does not hold up the client for its whole connection setup timeout.
+    ConnectingSlowly,
+}
+
+impl NodeAvailability {
+    fn readiness(self) -> NodeReadiness {
+        match self {
+            Self::Ready | Self::ReadyButRetiring => NodeReadiness::Ready,
+            Self::Connecting | Self::ConnectingSlowly => NodeReadiness::Connecting,
+            Self::CanConnect | Self::CanConnectButUnresponsive => NodeReadiness::CanConnect,
+        }
+    }
+}
+
+/// How well a node is suited for a request that any broker can answer. The lowest rank wins.
+///
+/// Ranks are compared field by field from the top, so the order of the fields is the order of the criteria.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct NodeRank {
+    availability: NodeAvailability,
+    /// Whether the connection is ready, but a request would probably wait: behind an old request, or because another lane to the broker
+    /// is silent.
+    is_stalled: bool,
+    /// For a node that can be connected and has failed before: when its last attempt started. `None` for all others, which come first.
+    ///
+    /// This lets the brokers that have failed take turns. Suppose that reconnect.backoff.ms is 0, broker 1 refuses connections, and broker
+    /// 2 has failed once, but is alive and deprioritized. By the next field alone, broker 1 would win every time for a minute.
+    failed_attempt_at: Option<Instant>,
+    /// The present time for all nodes that are not deprioritized. Among the others, the one that was deprioritized first wins, so they
+    /// take turns.
+    deprioritized_until: Instant,
+    in_flight: usize,
+}
+
 impl NetworkClient {
     /// Selects the node for a request that any broker can answer (behaviour connections_21). In this order:
     ///
@@ -74,37 +119,80 @@ impl NetworkClient {
         let count = self.nodes.mains().count();
         let offset = if count > 1 { self.rng.random_range(0..count) } else { 0 };
         let next_attempt_at = self.next_attempt_at();
-        let rank = |(place, (node, state)): (usize, (NodeId, &NodeConnection))| {
-            let (rank, readiness) = self.rank(state, next_attempt_at, now)?;
-            let check_again_at = match readiness {
-                NodeReadiness::Connecting if next_attempt_at > now => next_attempt_at,
-                NodeReadiness::Connecting => Instant::FAR_FUTURE,
-                _ => now,
-            };
-            let is_stalled = readiness == NodeReadiness::Ready
-                && (self.is_unresponsive(node) || self.oldest_wait(node, now) >= Some(STALLED_AFTER));
-            // Brokers that have failed take turns. Without a reconnect backoff, one that refuses connections could otherwise win every time.
-            let has_failed = state.responsiveness.is_unresponsive() || state.setup.failed_attempts > 0;
-            let takes_turns = readiness == NodeReadiness::CanConnect && has_failed;
-            let last_attempt_at = takes_turns.then_some(state.setup.started_at);
-            let order = (
-                rank,
-                is_stalled,
-                last_attempt_at,
-                state.deprioritized_until.max(now),
-                state.in_flight(),
-                place,
-            );
-            Some((order, LeastLoaded { node, readiness, check_again_at }))
+        // `min_by_key` returns the first of several equal nodes, so the random start decides between them.
+        let from_offset = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
+        let (node, rank) = from_offset
+            .filter(|(node, _)| !avoid(*node))
+            .filter_map(|(node, state)| Some((node, self.rank(node, state, next_attempt_at, now)?)))
+            .min_by_key(|(_, rank)| *rank)?;
+        let check_again_at = match rank.availability {
+            NodeAvailability::Connecting => next_attempt_at,
+            // Another attempt is due, but no node can be connected now, or it would have won. Leave out the avoided nodes, because the
+            // caller would not accept them later either.
+            NodeAvailability::ConnectingSlowly => self.next_candidate_but(now, avoid),
+            _ => now,
         };
-        let rotated = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
-        let allowed = rotated.filter(|(node, _)| !avoid(*node)).enumerate();
-        let mut found = allowed.filter_map(rank).min_by_key(|(rank, _)| *rank).map(|(_, found)| found)?;
-        if found.check_again_at == Instant::FAR_FUTURE {
-            // Leave out the avoided nodes: the caller would not accept them later either.
-            found.check_again_at = self.next_candidate_but(now, avoid);
+        Some(LeastLoaded { node, readiness: rank.availability.readiness(), check_again_at })
+    }
+
+    /// Ranks the main connection of a node. `None` if the node cannot be used now.
+    fn rank(
+        &self,
+        node: NodeId,
+        state: &NodeConnection,
+        next_attempt_at: Instant,
+        now: Instant,
+    ) -> Option<NodeRank> {
+        let availability = self.availability(state, next_attempt_at, now)?;
+        let mut rank = NodeRank {
+            availability,
+            is_stalled: false,
+            failed_attempt_at: None,
+            deprioritized_until: state.deprioritized_until.max(now),
+            in_flight: state.in_flight(),
+        };
+        match availability.readiness() {
+            NodeReadiness::Ready => {
+                let has_old_request =
+                    state.oldest().is_some_and(|oldest| now - oldest.sent_at >= STALLED_AFTER);
+                rank.is_stalled = has_old_request || self.is_unresponsive(node);
+            }
+            NodeReadiness::CanConnect => {
+                let has_failed = state.responsiveness.is_unresponsive() || state.setup.failed_attempts > 0;
+                if has_failed {
+                    rank.failed_attempt_at = Some(state.setup.started_at);
+                }
+            }
+            NodeReadiness::Connecting => {}
         }
-        Some(found)
+        Some(rank)
+    }
+
+    fn availability(
+        &self,
+        state: &NodeConnection,
+        next_attempt_at: Instant,
+        now: Instant,
+    ) -> Option<NodeAvailability> {
+        let is_unresponsive = state.responsiveness.is_unresponsive();
+        let can_send = state.is_ready(now) && state.in_flight() < self.settings.in_flight_limit;
+        match state.state {
+            ConnectionState::Ready if !can_send || is_unresponsive => None,
+            ConnectionState::Ready if state.broker.is_retiring => Some(NodeAvailability::ReadyButRetiring),
+            ConnectionState::Ready => Some(NodeAvailability::Ready),
+            ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
+                Some(if now < next_attempt_at {
+                    NodeAvailability::Connecting
+                } else {
+                    NodeAvailability::ConnectingSlowly
+                })
+            }
+            ConnectionState::Disconnected if !state.may_connect(now) => None,
+            ConnectionState::Disconnected if is_unresponsive => {
+                Some(NodeAvailability::CanConnectButUnresponsive)
+            }
+            ConnectionState::Disconnected => Some(NodeAvailability::CanConnect),
+        }
     }
 
     /// Lets requests for any broker prefer other nodes, because this node's response has not helped (behaviour metadata_63). Deprioritized
@@ -127,7 +215,9 @@ impl NetworkClient {
     /// Notes that a broker has answered that it is not the leader or the coordinator. If that goes on, the client connects again
     /// (behaviour metadata_69).
     pub(crate) fn note_wrong_broker(&mut self, node: NodeId, now: Instant) {
-        if !self.nodes.get_mut(node.into()).is_some_and(|state| state.misrouting.note(now)) {
+        let Some(main) = self.nodes.get_mut(node.into()) else { return };
+        let may_be_misrouted = main.misrouting.note(now);
+        if !may_be_misrouted {
             return;
         }
         // Keep the connection of a share session, because closing it would release the session's records.
@@ -146,22 +236,17 @@ impl NetworkClient {
     pub fn any_connected(&self, now: Instant) -> bool {
         let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
         connected.any(|(node, state)| {
-            node.lane == Lane::Main
-                || state.in_flight() > 0
-                || now < state.last_used() + self.settings.request_timeout
+            let is_in_use = state.in_flight() > 0 || now < state.last_used() + self.settings.request_timeout;
+            node.lane == Lane::Main || is_in_use
         })
     }
 
     /// Whether the last attempt has failed for each node, and no newer attempt is likely to succeed. Attempts to silent hosts overlap, so
     /// such nodes may never wait for their backoffs at the same time.
     pub(crate) fn have_all_failed(&self, now: Instant) -> bool {
-        self.nodes.mains().all(|(_, state)| {
-            let is_promising = state.state != ConnectionState::Disconnected
-                && state.setup.failed_attempts < PROMISING_ATTEMPTS_MAX
-                && (state.state != ConnectionState::Connecting
-                    || now < state.setup.started_at + CONNECT_PATIENCE);
-            state.outage.recent_failure.is_some() && !is_promising
-        })
+        self.nodes
+            .mains()
+            .all(|(_, state)| state.outage.recent_failure.is_some() && !may_succeed_soon(state, now))
     }
 
     /// The earliest time at which a node can be tried again, if none is available now.
@@ -174,44 +259,32 @@ impl NetworkClient {
         waits.map(|(node, _)| self.poll_delay(node, now)).min().unwrap_or(Instant::FAR_FUTURE)
     }
 
-    /// When to start another connection attempt in parallel to the current ones.
+    /// When to start another connection attempt in parallel to the current ones. If all hosts are silent, the second attempt starts 5 ms
+    /// after the first, the third 10 ms after the second, the fourth 20 ms after the third, and so on up to [`CONNECT_STAGGER_MAX`].
     fn next_attempt_at(&self) -> Instant {
-        let connecting = |state: &NodeConnection| {
-            matches!(state.state, ConnectionState::Connecting | ConnectionState::CheckingApiVersions)
-        };
-        let attempts = self.nodes.mains().filter(|(_, state)| connecting(state));
-        let (count, latest) = attempts.fold((0_u32, Instant::ORIGIN), |(count, latest), (_, state)| {
-            (count + 1, latest.max(state.setup.started_at))
-        });
-        let doublings = count.saturating_sub(1).min(u32::BITS - 1);
-        latest + CONNECT_STAGGER.saturating_mul(1 << doublings).min(CONNECT_STAGGER_MAX)
-    }
-
-    /// The preference of a node, lower is better. `None` if the node cannot be used now.
-    fn rank(
-        &self,
-        state: &NodeConnection,
-        next_attempt_at: Instant,
-        now: Instant,
-    ) -> Option<(u8, NodeReadiness)> {
-        let unresponsive = state.responsiveness.is_unresponsive();
-        match state.state {
-            ConnectionState::Ready
-                if state.is_ready(now)
-                    && state.in_flight() < self.settings.in_flight_limit
-                    && !unresponsive =>
-            {
-                Some((u8::from(state.broker.is_retiring), NodeReadiness::Ready))
+        let mut attempts = 0_u32;
+        let mut last_started_at = Instant::ORIGIN;
+        for (_, state) in self.nodes.mains() {
+            if matches!(state.state, ConnectionState::Connecting | ConnectionState::CheckingApiVersions) {
+                attempts += 1;
+                last_started_at = last_started_at.max(state.setup.started_at);
             }
-            ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
-                let rank = if now < next_attempt_at { 2 } else { 5 };
-                Some((rank, NodeReadiness::Connecting))
-            }
-            ConnectionState::Disconnected if state.may_connect(now) => {
-                Some((if unresponsive { 4 } else { 3 }, NodeReadiness::CanConnect))
-            }
-            _ => None,
         }
+        let doublings = attempts.saturating_sub(1).min(u32::BITS - 1);
+        last_started_at + CONNECT_STAGGER.saturating_mul(1 << doublings).min(CONNECT_STAGGER_MAX)
+    }
+}
+
+/// Whether a node whose last attempt has failed has a newer attempt that is worth waiting for before a rebootstrap.
+fn may_succeed_soon(state: &NodeConnection, now: Instant) -> bool {
+    if state.setup.failed_attempts >= PROMISING_ATTEMPTS_MAX {
+        return false;
+    }
+    match state.state {
+        ConnectionState::Disconnected => false,
+        ConnectionState::Connecting => now < state.setup.started_at + CONNECT_PATIENCE,
+        // The host has accepted the socket, so it is alive.
+        ConnectionState::CheckingApiVersions | ConnectionState::Ready => true,
     }
 }
 
@@ -243,8 +316,9 @@ impl Attempts {
 
     /// Removes the attempt with this token. Returns false if there is none.
     pub(crate) fn remove(&mut self, token: RequestToken) -> bool {
-        let place = self.0.iter().position(|attempt| attempt.token == token);
-        place.map(|place| self.0.remove(place)).is_some()
+        let Some(place) = self.0.iter().position(|attempt| attempt.token == token) else { return false };
+        self.0.remove(place);
+        true
     }
 
     /// The tokens of the requests in flight.
