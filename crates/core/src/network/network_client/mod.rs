@@ -1,8 +1,30 @@
 //! The connections to all brokers, without sockets (Kafka: `NetworkClient`).
 //!
-//! The driver owns it. It passes events to [`NetworkClient::handle_event`] and requests to [`NetworkClient::send`]. Then it polls the next
-//! commands ([`NetworkClient::poll_command`]), the results of requests ([`NetworkClient::poll_response`]) and the state changes of
-//! connections ([`NetworkClient::poll_state_change`]).
+//! The driver owns it. It passes events to [`NetworkClient::handle_event`] and requests to [`NetworkClient::send`], and calls
+//! [`NetworkClient::poll`] for the timeouts. Then it polls the next commands ([`NetworkClient::poll_command`]), the results of requests
+//! ([`NetworkClient::poll_response`]) and the state changes of connections ([`NetworkClient::poll_state_change`]).
+//!
+//! # The life of a connection
+//!
+//! [`NetworkClient::set_nodes`] says which brokers exist. Each of them has one connection for each [`Lane`] that is in use:
+//!
+//! ```text
+//!                ready()               a socket connects                        the handshake ends
+//! Disconnected ──────────► Connecting ───────────────────► CheckingApiVersions ────────────────────► Ready
+//!      ▲                       │                                    │                                  │
+//!      └───────────────────────┴──────────── disconnect() ──────────┴──────────────────────────────────┘
+//! ```
+//!
+//! Start with `connect.rs` for the way to the right, `requests.rs` for the state `Ready`, and `disconnect.rs` for the way back.
+//!
+//! # What callers can rely on
+//!
+//! * Each request that `send` accepts gets exactly one result. It is never sent a second time, because only its owner knows whether that
+//!   is safe.
+//! * When a connection ends, all its requests in flight fail in the order in which they were sent. Later events of its socket are ignored,
+//!   so a late response cannot contradict such a failure.
+//! * A connection that has ended stays closed until the node is needed again, and after a failure also for the reconnect backoff.
+//! * An unresponsive broker is only marked and reported. The mark alone fails no request.
 
 mod connect;
 mod disconnect;
@@ -96,18 +118,36 @@ impl NetworkClient {
         }
     }
 
-    pub(crate) fn metrics(&self) -> &Arc<ClientMetrics> {
-        &self.metrics.client
+    /// The next command for the driver.
+    pub fn poll_command(&mut self) -> Option<Command> {
+        let command = self.output.pop_command()?;
+        self.metrics.note_command(&command, &self.settings.client_id);
+        Some(command)
     }
 
-    /// The other cluster that the node's host has reported instead of the expected one.
-    pub(crate) fn other_cluster_at(&self, node: NodeId) -> Option<OtherCluster<'_>> {
-        self.nodes.get(node.into())?.addresses.other_clusters.reported()
+    /// The next completed request: first those that could not be sent, then the others in the order of completion.
+    pub fn poll_response(&mut self) -> Option<ClientResponse> {
+        self.output.pop_response()
     }
 
-    pub(super) fn note_change(&mut self, node: NodeLane, change: StateChange) {
+    /// The next state change of a connection.
+    pub fn poll_state_change(&mut self) -> Option<NodeStateChange> {
+        self.output.pop_state_change()
+    }
+
+    /// Whether [`poll_response`](Self::poll_response) or [`poll_state_change`](Self::poll_state_change) has a result.
+    pub(crate) fn has_pending_results(&self) -> bool {
+        self.output.has_results()
+    }
+
+    fn note_change(&mut self, node: NodeLane, change: StateChange) {
         let address = self.address(node);
         self.output.push_state_change(NodeStateChange { node, address, change });
+    }
+
+    /// The state of the connection.
+    pub fn state(&self, node: impl Into<NodeLane>) -> ConnectionState {
+        self.nodes.get(node.into()).map_or(ConnectionState::Disconnected, |state| state.state)
     }
 
     /// Whether the node is connected, has completed the handshake, and is not throttled.
@@ -117,40 +157,55 @@ impl NetworkClient {
 
     /// Whether the node waits for its backoff after a failed attempt or a lost connection.
     pub fn connection_failed(&self, node: impl Into<NodeLane>, now: Instant) -> bool {
-        let waits =
-            |s: ConnectionState, retry_at: Instant| s == ConnectionState::Disconnected && now < retry_at;
-        self.nodes.get(node.into()).is_some_and(|state| waits(state.state, state.setup.retry_at))
+        let Some(state) = self.nodes.get(node.into()) else { return false };
+        state.state == ConnectionState::Disconnected && now < state.setup.retry_at
     }
 
     /// When to check the node again, if no event comes before: the end of its backoff or throttling.
     pub fn poll_delay(&self, node: impl Into<NodeLane>, now: Instant) -> Instant {
-        match self.nodes.get(node.into()) {
-            Some(state) if state.state == ConnectionState::Disconnected => state.setup.retry_at.max(now),
-            Some(state)
-                if state.state == ConnectionState::Ready && now < state.responsiveness.throttled_until =>
-            {
-                state.responsiveness.throttled_until
-            }
+        let Some(state) = self.nodes.get(node.into()) else { return Instant::FAR_FUTURE };
+        let throttled_until = state.responsiveness.throttled_until;
+        match state.state {
+            ConnectionState::Disconnected => state.setup.retry_at.max(now),
+            ConnectionState::Ready if now < throttled_until => throttled_until,
             _ => Instant::FAR_FUTURE,
         }
     }
 
-    /// The state of the connection.
-    pub fn state(&self, node: impl Into<NodeLane>) -> ConnectionState {
-        self.nodes.get(node.into()).map_or(ConnectionState::Disconnected, |state| state.state)
+    /// The reason why the node is unavailable, with its address: the client cannot connect, or the node does not respond. `None` if the
+    /// node responds, or no connection to it is needed.
+    pub fn unavailability(&self, node: impl Into<NodeLane>, now: Instant) -> Option<Arc<str>> {
+        self.nodes.get(node.into())?.unavailability(now)
     }
 
     /// The node's `host:port`.
     pub fn address(&self, node: impl Into<NodeLane>) -> Arc<str> {
         let node = node.into();
-        self.nodes
-            .get(node)
-            .map_or_else(|| Arc::from(format!("node {node}")), |state| Arc::clone(&state.broker.address))
+        match self.nodes.get(node) {
+            Some(state) => Arc::clone(&state.broker.address),
+            None => Arc::from(format!("node {node}")),
+        }
+    }
+
+    /// The other cluster that the node's host has reported instead of the expected one.
+    pub(crate) fn other_cluster_at(&self, node: NodeId) -> Option<OtherCluster<'_>> {
+        self.nodes.get(node.into())?.addresses.other_clusters.reported()
     }
 
     /// The number of requests in flight to the node.
     pub fn in_flight(&self, node: impl Into<NodeLane>) -> usize {
         self.nodes.get(node.into()).map_or(0, NodeConnection::in_flight)
+    }
+
+    /// max.in.flight.requests.per.connection.
+    pub fn in_flight_limit(&self) -> usize {
+        self.settings.in_flight_limit
+    }
+
+    /// How long the oldest request in flight has been waiting.
+    pub fn oldest_wait(&self, node: impl Into<NodeLane>, now: Instant) -> Option<Duration> {
+        let oldest = self.nodes.get(node.into())?.oldest()?;
+        Some(now - oldest.sent_at)
     }
 
     /// Returns the controller that chooses the sizes of produce requests or fetches for this connection.
@@ -165,42 +220,8 @@ impl NetworkClient {
         }
     }
 
-    /// How long the oldest request in flight has been waiting.
-    pub fn oldest_wait(&self, node: impl Into<NodeLane>, now: Instant) -> Option<Duration> {
-        Some(now - self.nodes.get(node.into())?.oldest()?.sent_at)
-    }
-
-    /// The reason why the node is unavailable, with its address: the client cannot connect, or the node does not respond. `None` if the
-    /// node responds, or no connection to it is needed.
-    pub fn unavailability(&self, node: impl Into<NodeLane>, now: Instant) -> Option<Arc<str>> {
-        self.nodes.get(node.into())?.unavailability(now)
-    }
-
-    /// max.in.flight.requests.per.connection.
-    pub fn in_flight_limit(&self) -> usize {
-        self.settings.in_flight_limit
-    }
-
-    /// The next command for the driver.
-    pub fn poll_command(&mut self) -> Option<Command> {
-        self.output
-            .pop_command()
-            .inspect(|command| self.metrics.note_command(command, &self.settings.client_id))
-    }
-
-    /// The next completed request: first those that could not be sent, then the others in the order of completion.
-    pub fn poll_response(&mut self) -> Option<ClientResponse> {
-        self.output.pop_response()
-    }
-
-    /// Whether [`poll_response`](Self::poll_response) or [`poll_state_change`](Self::poll_state_change) has a result.
-    pub(crate) fn has_pending_results(&self) -> bool {
-        self.output.has_results()
-    }
-
-    /// The next state change of a connection.
-    pub fn poll_state_change(&mut self) -> Option<NodeStateChange> {
-        self.output.pop_state_change()
+    pub(crate) fn metrics(&self) -> &Arc<ClientMetrics> {
+        &self.metrics.client
     }
 
     /// Checks the connections, and that no request would get two results. For tests and the simulation.
