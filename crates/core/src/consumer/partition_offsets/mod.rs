@@ -187,6 +187,14 @@ impl PartitionOffsets {
     /// transaction markers.
     pub(super) fn polled(&mut self, end: FetchPosition, records_end: Option<i64>) {
         self.origin.note_delivery();
+        // Suppose that record 109 is in work, and that the program seeks back to 50, receives 50 to 59, and seeks forward to 200. Storing
+        // the old record would commit 110, and pass the new ones. So from now on, records that were delivered before this poll and are ahead of it count
+        // for nothing, just as after a truncation.
+        if let (Some(from), Some(work_end)) = (self.position.next, self.mode.progress().work_end())
+            && from.offset < work_end
+        {
+            self.origin.note_step_back(self.origin.current().id, from.offset);
+        }
         let previous_limit = self.position.commit_limit();
         self.position.next = Some(end);
         self.apply(OffsetEvent::Polled { previous_limit, end, records_end });
@@ -272,7 +280,7 @@ impl PartitionOffsets {
             Some(from) if from.offset == to.offset => return,
             Some(from) => {
                 if to.offset < from.offset {
-                    self.origin.note_truncation(ids.advance(), to.offset);
+                    self.origin.note_step_back(ids.advance(), to.offset);
                     self.take_back_from(to);
                 }
                 self.position.move_rewind_target_after_reset(from, to, self.has_open_batch());

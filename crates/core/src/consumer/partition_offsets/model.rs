@@ -143,7 +143,7 @@ struct HeldRecord {
     end: i64,
     topic_id: Uuid,
     id: FetchId,
-    /// The records that storing it declares as handled: the earlier ones, unless they were replaced since.
+    /// The records that storing it declares as handled: the earlier ones, unless they were delivered again or replaced since.
     declares: Records,
     /// False after a new assignment, or if the topic was recreated.
     is_owned: bool,
@@ -267,6 +267,9 @@ impl World {
         self.program.received_since_seek |= records_between(from, end);
         self.program.has_open_poll |= records_end.is_some();
 
+        for record in &mut self.held {
+            record.declares &= !records_between(from, end);
+        }
         match (self.handling, records_end) {
             (Handling::NextPoll | Handling::Transaction, _) => {}
             (Handling::Librdkafka { stores_on_delivery: true }, _) => {

@@ -14,20 +14,20 @@ pub(super) struct OffsetsOrigin {
     pub(super) assignment: FetchId,
     /// The last seek or rewind, or else the assignment.
     pub(super) seek: FetchId,
-    truncation: Option<Truncation>,
+    step_back: Option<StepBack>,
     /// [`Uuid::ZERO`] if the topic is not known.
     pub(super) topic_id: Uuid,
     /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was recreated.
     delivered_topic_id: Option<Uuid>,
 }
 
-/// The resets of this assignment that have moved the position backwards.
+/// The times in this assignment that reading went back: by a reset, or by a poll that began before a record in work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Truncation {
+struct StepBack {
     /// The id of the last one.
     id: FetchId,
     /// The lowest offset that any of them has reached.
-    log_end: i64,
+    lowest: i64,
 }
 
 /// What has happened since a record of this assignment was delivered.
@@ -36,13 +36,13 @@ pub(super) enum RecordAge {
     Current,
     /// The program has sought or rewound since.
     BeforeSeek,
-    /// The log was truncated since, so the record's offset may now belong to another record.
-    Truncated,
+    /// Reading has since gone back to before this record. Earlier offsets are in work again, or belong to other records after a truncation.
+    Superseded,
 }
 
 impl OffsetsOrigin {
     pub(super) fn new(assignment: FetchId, topic_id: Uuid) -> Self {
-        Self { assignment, seek: assignment, truncation: None, topic_id, delivered_topic_id: None }
+        Self { assignment, seek: assignment, step_back: None, topic_id, delivered_topic_id: None }
     }
 
     pub(super) fn note_delivery(&mut self) {
@@ -54,17 +54,17 @@ impl OffsetsOrigin {
         self.delivered_topic_id = None;
     }
 
-    pub(super) fn note_truncation(&mut self, id: FetchId, mut log_end: i64) {
-        if let Some(earlier) = self.truncation {
-            log_end = log_end.min(earlier.log_end);
+    pub(super) fn note_step_back(&mut self, id: FetchId, mut lowest: i64) {
+        if let Some(earlier) = self.step_back {
+            lowest = lowest.min(earlier.lowest);
         }
-        self.truncation = Some(Truncation { id, log_end });
+        self.step_back = Some(StepBack { id, lowest });
     }
 
     /// Returns the origin of the records that are delivered now.
     pub(super) fn current(&self) -> RecordOrigin {
-        let id = match self.truncation {
-            Some(truncation) => truncation.id.max(self.seek),
+        let id = match self.step_back {
+            Some(step_back) => step_back.id.max(self.seek),
             None => self.seek,
         };
         RecordOrigin { topic_id: self.topic_id, id }
@@ -80,8 +80,8 @@ impl OffsetsOrigin {
         if !record.is_known() {
             return RecordAge::Current;
         }
-        match self.truncation {
-            Some(truncation) if record.id < truncation.id && end > truncation.log_end => RecordAge::Truncated,
+        match self.step_back {
+            Some(step_back) if record.id < step_back.id && end > step_back.lowest => RecordAge::Superseded,
             _ if record.id < self.seek => RecordAge::BeforeSeek,
             _ => RecordAge::Current,
         }

@@ -71,7 +71,7 @@ fn may_store(end: FetchPosition, age: RecordAge, position: &ReadPosition) -> boo
         RecordAge::BeforeSeek => position.rewind_target,
         // Suppose that record 9 is in work while the log is truncated to 5, and that the consumer then delivers new records 5 to 11. The old
         // record says nothing about those, so storing it must not commit 10.
-        RecordAge::Truncated => return false,
+        RecordAge::Superseded => return false,
     };
     // Without a limit, the target of a seek is still being looked up, and it may turn out to be before this record.
     limit.is_some_and(|limit| end.offset <= limit.offset)
