@@ -35,13 +35,13 @@ enum Promise {
     /// Whatever has happened, commits move again when the program handles another record.
     CommitsResume,
     RewindRedeliversUnhandledRecords,
-    /// A rewind undoes neither a seek nor a committed transaction.
+    /// A rewind undoes neither a seek nor a committed transaction, nor a reset that came before all of its records.
     RewindGoesNoFurtherThanNeeded,
     /// A seek during a transaction takes effect when that commits, and not otherwise.
     SeekIsPartOfItsTransaction,
     /// A transaction commits the offsets of the records whose results it contains. Otherwise they would be processed twice.
     TransactionCoversItsRecords,
-    /// With librdkafka, a commit contains the last stored offset, or a lower one if the position has moved back since.
+    /// With librdkafka, a commit contains the last stored offset. A seek back lowers that, and a reset may do so.
     OnlyStoredOffsetsAreCommitted,
 }
 
@@ -129,10 +129,12 @@ struct Knowledge {
     furthest_declared: Option<i64>,
     /// Whether it has only polled, handled and committed what it has received, without choosing an offset or rewinding.
     is_plain_reader: bool,
-    /// With librdkafka: the offset that it has stored last, and the lowest one that the position has moved to since.
+    /// With librdkafka: the offset that it has stored last, or the target of a seek back since then, and the lowest position since then.
     last_store: Option<(i64, i64)>,
-    /// Whether it has received records since it has last asked for more, or since its last transaction has ended.
-    has_open_poll: bool,
+    /// The records that it has received since it has last asked for more, or since its last transaction has ended.
+    batch: Records,
+    /// Whether it has polled, or had a commit confirmed, since its last seek, rewind or transaction. If not, a rewind has nothing to undo.
+    has_advanced: bool,
     /// The seek that it has made during a transaction.
     waiting_seek: Option<StartAt>,
 }
@@ -265,7 +267,8 @@ impl World {
         self.program.expected = Some(end);
         self.program.unhandled |= records_between(from.max(self.program.named.unwrap_or(0)), end);
         self.program.received_since_seek |= records_between(from, end);
-        self.program.has_open_poll |= records_end.is_some();
+        self.program.batch |= records_between(from, end);
+        self.program.has_advanced = true;
 
         for record in &mut self.held {
             record.declares &= !records_between(from, end);
@@ -287,7 +290,7 @@ impl World {
     fn poll_again(&mut self) -> Verdict {
         self.offsets.handled();
         self.offsets.batch_ended();
-        self.program.has_open_poll = false;
+        self.program.batch = 0;
         if self.handling != Handling::NextPoll {
             return Ok(());
         }
@@ -307,7 +310,7 @@ impl World {
     }
 
     fn request_seek(&mut self, start: StartAt) -> Verdict {
-        let holds_batch = self.handling == Handling::Transaction && self.program.has_open_poll;
+        let holds_batch = self.handling == Handling::Transaction && self.program.batch != 0;
         let takes_effect = self.offsets.seek_requested(start);
         // If all records of the batch were truncated away or could not be decoded, both answers are harmless.
         let is_right = if takes_effect { !holds_batch || self.program.unhandled == 0 } else { holds_batch };
@@ -323,15 +326,20 @@ impl World {
         self.offsets.sought(self.last_id.advance(), start, self.topic_id);
         let target = start.offset().unwrap_or(LOG_END);
         self.note_jump(target);
+        if let Some((stored, _)) = &mut self.program.last_store {
+            *stored = target.min(*stored);
+        }
         self.program.expected = start.offset();
         self.program.seek_target = Some(target);
         self.program.lowest_wanted = target;
         self.program.received_since_seek = 0;
+        self.program.has_advanced = false;
         self.program.is_plain_reader = false;
         self.program.waiting_seek = None;
         self.program.named = self.program.named.min(Some(target));
         if self.handling == Handling::Transaction {
             // The program has dropped its batch, and has chosen to go on elsewhere.
+            self.program.batch = 0;
             self.program.unhandled = 0;
         }
     }
@@ -367,6 +375,7 @@ impl World {
         if has_records {
             self.held.pop();
         }
+        self.program.received_since_seek &= records_before(offset);
 
         self.program.is_plain_reader = false;
     }
@@ -386,17 +395,24 @@ impl World {
         let program = &mut self.program;
         // While a seek is being looked up, the position must stay unknown.
         if let (Some(from), Some(to)) = (program.expected, offset_of(self.offsets.position())) {
-            let wanted = (program.unhandled & program.received_since_seek) | records_between(from, LOG_END);
+            let mut wanted =
+                (program.unhandled & program.received_since_seek) | records_between(from, LOG_END);
+            if self.handling == Handling::Transaction {
+                // An abort returns to the offsets of its batch even if resets have moved the position back and forth.
+                wanted |= program.batch & program.received_since_seek;
+            }
             let passed = records_between(program.named.unwrap_or(0), to);
             require(passed & wanted == 0, Promise::RewindRedeliversUnhandledRecords)?;
-            require(to >= program.lowest_wanted, Promise::RewindGoesNoFurtherThanNeeded)?;
+            let is_needed = to >= program.lowest_wanted && (to == from || program.has_advanced);
+            require(is_needed, Promise::RewindGoesNoFurtherThanNeeded)?;
             program.expected = Some(to);
+            program.has_advanced = false;
             self.note_jump(to);
         }
         let program = &mut self.program;
         program.received_since_seek = 0;
         program.is_plain_reader = false;
-        program.has_open_poll = false;
+        program.batch = 0;
         program.waiting_seek = None;
         if matches!(self.handling, Handling::NextPoll | Handling::Transaction) {
             // The only reader has given its records up. With stored offsets, other tasks may still be working on them.
@@ -435,6 +451,7 @@ impl World {
     fn confirm_commit(&mut self) {
         let CommitInFlight { offset, topic_id, last_id } = self.commits.remove(0);
         self.offsets.commit_confirmed(FetchPosition::new(offset), topic_id, last_id);
+        self.program.has_advanced = true;
         if topic_id == self.topic_id {
             self.group_offset = offset;
         }
@@ -450,7 +467,8 @@ impl World {
         require(seek == self.program.waiting_seek, Promise::SeekIsPartOfItsTransaction)?;
         self.group_offset = position.offset;
         self.program.unhandled = 0;
-        self.program.has_open_poll = false;
+        self.program.batch = 0;
+        self.program.has_advanced = false;
         self.program.lowest_wanted = position.offset;
         if let Some(start) = seek {
             self.seek(start);
@@ -488,11 +506,8 @@ impl World {
 
     /// Whether the program has declared each of its polls as handled, and has no commit in flight.
     fn is_idle(&self) -> bool {
-        let has_declared_all = if self.handling == Handling::NextPoll {
-            !self.program.has_open_poll
-        } else {
-            self.held.is_empty()
-        };
+        let has_declared_all =
+            if self.handling == Handling::NextPoll { self.program.batch == 0 } else { self.held.is_empty() };
         has_declared_all && self.commits.is_empty()
     }
 

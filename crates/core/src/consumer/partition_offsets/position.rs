@@ -28,8 +28,8 @@ impl ReadPosition {
     ///
     /// If nothing was delivered since the rewind target, the target follows the reset. Suppose that the group has 10, which retention has
     /// deleted, and that `latest` moves the position to 50. A rewind to 10 would cause another reset, perhaps to 60, which skips the records
-    /// 50 to 59 that the program wanted again. The exception is an open batch of a transaction, whose records may have been truncated away:
-    /// it must still end with a commit or an abort, and both look for partitions whose position differs from the target.
+    /// 50 to 59 that the program wanted again. That does not apply while a transaction has an open batch. One reset could move the position back
+    /// to the target, and a second one forward, so that an abort would continue after the records of the batch.
     ///
     /// Otherwise the target stays, so that the delivered records come again, unless a truncation has cut it off.
     pub(super) fn move_rewind_target_after_reset(
