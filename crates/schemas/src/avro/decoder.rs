@@ -1,6 +1,5 @@
 //! [`Decoder`]: reads Avro into serde types.
 
-use std::any::type_name;
 use std::ptr;
 
 use serde::de::value::{SeqDeserializer, StrDeserializer};
@@ -12,7 +11,7 @@ use serde::{Deserialize, forward_to_deserialize_any};
 use super::binary::Input;
 use super::matching::{RustType, best};
 use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
-use super::variants;
+use super::{buffering, variants};
 use crate::error::{Error, Result};
 
 pub(super) struct Decoder<'a, 'de> {
@@ -152,9 +151,9 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             Kind::Array(item) => self.items(&nodes[*item], |items| visitor.visit_seq(items)),
             Kind::Map(value) => self.items(&nodes[*value], |items| visitor.visit_map(items)),
             Kind::Record(fields) => {
-                // Serde copies the data of an `untagged` enum into a private buffer, and then takes the first variant that fits. Only the
-                // name of the visitor distinguishes this case from a harmless type such as `serde_json::Value`.
-                if self.branches.len() > 1 && type_name::<V>().contains("::ContentVisitor") {
+                // Serde copies the data of an `untagged` enum into a private buffer, and then takes the first variant that fits, whatever
+                // the name of the branch was. A type such as `serde_json::Value` is harmless, because it gives the record no other meaning.
+                if self.branches.len() > 1 && buffering::may_buffer::<V>() {
                     self.check_distinct(has_field)?;
                 }
                 self.fields(fields, &[], |fields| visitor.visit_map(fields))

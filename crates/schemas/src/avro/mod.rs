@@ -5,6 +5,7 @@
 //! only a setting for the whole process can change.
 
 mod binary;
+mod buffering;
 mod decoder;
 mod json;
 mod logical;

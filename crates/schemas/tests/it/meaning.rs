@@ -334,6 +334,54 @@ fn schemas_13_rust_type_without_a_name_does_not_guess_its_branch() -> TestResult
     Ok(())
 }
 
+/// Serde buffers the field `event` in each of these types, so the decoder never learns that it is read into a `Paid`.
+#[test]
+fn schemas_13_field_that_serde_buffers_does_not_guess_its_branch() -> TestResult {
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Payment {
+        event: Paid,
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged {
+        Payment(Payment),
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        payment: Payment,
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Internal {
+        Payment(Payment),
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(tag = "kind", content = "event")]
+    enum Adjacent {
+        Payment(Paid),
+    }
+    let kind = json!({"type": "enum", "name": "Kind", "symbols": ["Payment"]});
+    let fields =
+        json!([{"name": "event", "type": (["Failed", "Paid"].map(event))}, {"name": "kind", "type": kind}]);
+    let mut row = json!({"type": "record", "name": "Row", "fields": fields});
+    let (failed, paid) = (&[0, 2, 0], &[2, 2, 0]);
+    assert_error(read::<Untagged>(&row, failed), "cannot tell it from Paid");
+    assert_error(read::<Flat>(&row, failed), "cannot tell it from Paid");
+    assert_error(read::<Internal>(&row, failed), "cannot tell it from Paid");
+    assert_error(read::<Adjacent>(&row, failed), "cannot tell it from Paid");
+    assert_eq!(read::<Value>(&row, failed)?, json!({"event": {"id": 1}, "kind": "Payment"}));
+
+    // With different fields, the branches cannot be confused.
+    row["fields"][0]["type"][0]["fields"][0]["name"] = json!("code");
+    let payment = || Payment { event: Paid { id: 1 } };
+    assert_eq!(read::<Untagged>(&row, paid)?, Untagged::Payment(payment()));
+    assert_eq!(read::<Flat>(&row, paid)?.payment, payment());
+    assert_eq!(read::<Internal>(&row, paid)?, Internal::Payment(payment()));
+    assert_eq!(read::<Adjacent>(&row, paid)?, Adjacent::Payment(Paid { id: 1 }));
+    Ok(())
+}
+
 #[test]
 fn schemas_13_renamed_field_is_read_through_its_alias() -> TestResult {
     #[derive(Deserialize)]
