@@ -85,8 +85,9 @@ settings! {
     "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis(0..);
     /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does not.
     "metrics.recording.level" has_debug_metrics: bool = false, RECORDING_LEVEL;
-    /// The minimum time without a response before the client suspects that a broker is dead. 0 disables this.
-    "milena.suspicion.floor.ms" suspicion_floor: Duration = Duration::from_millis(500), millis(0..);
+    /// The minimum time without a response before a broker counts as unresponsive. The client waits longer if the broker is usually slow.
+    /// It then asks other brokers for new leaders, without failing any request. 0 disables this detection.
+    "milena.unresponsive.timeout.min.ms" unresponsive_timeout_min: Duration = Duration::from_millis(500), millis(0..);
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. A response may also have only
     /// one array element for every 32 bytes of this limit. A million elements are always allowed.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, int(1..=INT_MAX);

@@ -173,10 +173,10 @@ settings! {
     "partitioner.availability.timeout.ms" partitioner_availability_timeout: Duration = Duration::ZERO, millis(0..);
     /// The part of buffer.memory for records to unresponsive brokers and to partitions without a leader. The rest is reserved for
     /// the other partitions.
-    "milena.suspect.memory.percent" suspect_memory_percent: u8 = 50, int(0..=100);
+    "milena.unavailable.partitions.memory.percent" unavailable_partitions_memory_percent: u8 = 50, int(0..=100);
     /// Whether batches in flight are sent to a new leader at once, without waiting for the old one. Without idempotence, both
     /// brokers may write them. With idempotence this is safe and always done.
-    "milena.take.back.duplicates" take_back_duplicates: bool = false, BOOLEAN;
+    "milena.failover.allow.duplicates" failover_allows_duplicates: bool = false, BOOLEAN;
     /// The size up to which a batch grows. max.request.size also limits it, and a single record may be larger. A batch.size above 1,000,000
     /// raises the default to match. Lower this setting if a gateway closes connections at a smaller size.
     "milena.batch.max.bytes" batch_max_bytes: usize = 1_000_000, int(1..=INT_MAX);
@@ -201,10 +201,10 @@ fn levels(codec: Compression) -> Number {
 }
 
 impl ProducerConfig {
-    /// The part of buffer.memory from milena.suspect.memory.percent, in bytes.
+    /// The part of buffer.memory from milena.unavailable.partitions.memory.percent, in bytes.
     #[must_use]
     pub fn unavailable_memory_limit(&self) -> usize {
-        self.buffer_memory / 100 * usize::from(self.suspect_memory_percent)
+        self.buffer_memory / 100 * usize::from(self.unavailable_partitions_memory_percent)
     }
 
     /// Returns the size to which a produce request may grow (behaviour accumulator_72).
@@ -256,7 +256,8 @@ impl ProducerConfig {
     /// records.
     pub(crate) fn awaits_removed_brokers(&self) -> bool {
         // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
-        let avoids_duplicates = self.acks == Acks::All && !self.idempotence && !self.take_back_duplicates;
+        let avoids_duplicates =
+            self.acks == Acks::All && !self.idempotence && !self.failover_allows_duplicates;
         self.retries == 0 || avoids_duplicates
     }
 
@@ -265,8 +266,8 @@ impl ProducerConfig {
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));
-        self.suspect_memory_percent = 100;
-        self.client.suspicion_floor = Duration::ZERO;
+        self.unavailable_partitions_memory_percent = 100;
+        self.client.unresponsive_timeout_min = Duration::ZERO;
         self.client.compatibility = Compatibility::Java;
     }
 

@@ -55,7 +55,7 @@ pub enum AppendError {
     /// A broker does not respond, and the memory for such brokers is full. No memory was free within max.block.ms.
     #[error(
         "{reason}, and the memory for records to such brokers is full ({share} bytes, \
-         `milena.suspect.memory.percent` of `buffer.memory`); the record waited {waited:?} for {needed} bytes"
+         `milena.unavailable.partitions.memory.percent` of `buffer.memory`); the record waited {waited:?} for {needed} bytes"
     )]
     UnavailableMemoryFull {
         /// Which broker does not respond.

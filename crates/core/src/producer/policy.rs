@@ -29,7 +29,7 @@ pub(crate) struct Policy {
     pub(crate) guarantee: Guarantee,
     pub(crate) retries: u32,
     compatibility: Compatibility,
-    /// milena.take.back.duplicates.
+    /// milena.failover.allow.duplicates.
     accepts_duplicates: bool,
 }
 
@@ -48,7 +48,7 @@ impl Policy {
             guarantee,
             retries: config.retries,
             compatibility: config.client.compatibility,
-            accepts_duplicates: config.take_back_duplicates,
+            accepts_duplicates: config.failover_allows_duplicates,
         }
     }
 

@@ -85,7 +85,7 @@ fn short_lived() -> ProducerConfig {
     let mut config = ProducerConfig { delivery_timeout: secs(5), ..config() };
     config.client.request_timeout = secs(4);
     // A suspected broker would get no further batches.
-    config.client.suspicion_floor = ms(0);
+    config.client.unresponsive_timeout_min = ms(0);
     config
 }
 

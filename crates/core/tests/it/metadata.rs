@@ -720,7 +720,7 @@ fn metadata_73_only_working_broker_is_asked_again_after_a_failure() {
         let brokers = if is_set(5) { 2 } else { 3 };
         let mut config = config(brokers);
         if is_set(0) {
-            config.suspicion_floor = ms(0);
+            config.unresponsive_timeout_min = ms(0);
         }
         if is_set(1) {
             config.reconnect_backoff = ms(0);

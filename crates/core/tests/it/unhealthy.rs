@@ -314,7 +314,7 @@ fn accumulator_26_invalid_record_in_a_resent_batch_causes_no_sequence_error() {
 #[test]
 fn unhealthy_36_batches_without_sequences_stay_by_default() {
     for (allowed, waits) in [(false, true), (true, false)] {
-        let settings = ProducerConfig { idempotence: false, take_back_duplicates: allowed, ..config() };
+        let settings = ProducerConfig { idempotence: false, failover_allows_duplicates: allowed, ..config() };
         let mut test = three(settings);
         test.fault(Fault::Swallow);
         let sent_at = test.harness.now;
@@ -556,7 +556,7 @@ fn poll_once(wait: &mut MemoryWait) -> Poll<Result<Reservation, PoolClosed>> {
 fn unhealthy_39_unanswered_refresh_goes_to_the_next_broker() {
     for seed in 0..20 {
         let mut settings = config();
-        settings.client.suspicion_floor = Duration::ZERO;
+        settings.client.unresponsive_timeout_min = Duration::ZERO;
         let mut test = Test::seeded(settings, 3, &[1, 2, 3], seed);
         test.warm_up(3);
         test.harness.advance(secs(5));
@@ -616,7 +616,7 @@ fn unhealthy_67_early_attempts_do_not_use_up_retries() {
 #[test]
 fn unhealthy_70_connection_to_a_distant_broker_is_kept() {
     let mut config = ProducerConfig { idempotence: false, ..config() };
-    config.client.suspicion_floor = ms(6);
+    config.client.unresponsive_timeout_min = ms(6);
     let mut test = Test::new(config, 1, &[1]);
     test.harness.peer.latency = ms(280);
     test.harness.advance(secs(3));

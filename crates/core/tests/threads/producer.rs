@@ -83,7 +83,7 @@ impl Model {
             config.client.max_in_flight = 1;
         }
         // A second broker takes much time in each schedule.
-        let brokers = if config.client.suspicion_floor < ms(100) { 2 } else { 1 };
+        let brokers = if config.client.unresponsive_timeout_min < ms(100) { 2 } else { 1 };
         Self { test: Test::new(config, brokers, &[1, brokers]), accepted: Rc::default() }
     }
 
@@ -290,7 +290,7 @@ fn records_for_a_silent_broker_move_or_expire() {
     check(150, || {
         let mut config =
             ProducerConfig { linger: ms(pick(&[0, 2])), delivery_timeout: ms(40), ..drawn_config() };
-        (config.client.suspicion_floor, config.client.request_timeout) = (ms(3), ms(100));
+        (config.client.unresponsive_timeout_min, config.client.request_timeout) = (ms(3), ms(100));
         // Records stay in their queue behind the first request.
         config.client.max_in_flight = 1;
         let mut model = Model::warm(config);

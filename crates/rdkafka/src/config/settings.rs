@@ -54,7 +54,7 @@ impl NativeClientConfig {
                 .saturating_mul(1024)
                 .max(BUFFER_MIN)
                 .max(config.max_request_size);
-            config.suspect_memory_percent = 100;
+            config.unavailable_partitions_memory_percent = 100;
             config.client.compatibility = Compatibility::Librdkafka;
             if let (codec @ ("gzip" | "lz4" | "zstd"), level @ 1..) =
                 (self.text("compression.type"), self.number("compression.level"))

@@ -33,7 +33,7 @@ pub(crate) const CLIENT: &[Setting] = &[
     Setting::range("metrics.num.samples", 1, 100).percent(5),
     Setting::range("metrics.sample.window.ms", 0, 60_000).percent(5),
     Setting::one_of("metrics.recording.level", &["INFO", "DEBUG", "TRACE"]).percent(5),
-    Setting::range("milena.suspicion.floor.ms", 0, 10_000).percent(20),
+    Setting::range("milena.unresponsive.timeout.min.ms", 0, 10_000).percent(20),
     Setting::range("milena.response.max.bytes", RESPONSE_MIN, INT_MAX).percent(5),
     Setting::one_of("milena.address.family", &["any", "v4"]).percent(5),
 ];
@@ -51,7 +51,7 @@ pub(crate) const EXTREME: &[Setting] = &[
     Setting::one_of("metadata.max.age.ms", NONE_OR_FOR_EVER).percent(15),
     Setting::one_of("metadata.max.idle.ms", NONE_OR_FOR_EVER).percent(15),
     Setting::one_of("metadata.recovery.rebootstrap.trigger.ms", NONE_OR_FOR_EVER).percent(15),
-    Setting::one_of("milena.suspicion.floor.ms", &["2147483647"]).percent(5),
+    Setting::one_of("milena.unresponsive.timeout.min.ms", &["2147483647"]).percent(5),
     Setting::one_of("milena.response.max.bytes", &["1", "100", "1000"]).percent(5),
     Setting::one_of("milena.address.family", &["v6"]).percent(3),
 ];

@@ -326,7 +326,7 @@ impl ConsumersPlan {
             remove_other_protocol(&mut settings);
             settings
         });
-        let delays = ["fetch.min.bytes", "fetch.max.wait.ms", "backoff", "suspicion", "missing.topic"];
+        let delays = ["fetch.min.bytes", "fetch.max.wait.ms", "backoff", "unresponsive", "missing.topic"];
         let is_delayed =
             machine.settings.iter().any(|(name, _)| delays.iter().any(|part| name.contains(part)));
         machine.is_prompt = !is_delayed

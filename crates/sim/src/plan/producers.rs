@@ -39,8 +39,9 @@ pub(crate) const PRODUCER: &[Setting] = &[
     Setting::one_of("partitioner.ignore.keys", TRUE_OR_FALSE).percent(10),
     Setting::one_of("partitioner.adaptive.partitioning.enable", TRUE_OR_FALSE).percent(15),
     Setting::range("partitioner.availability.timeout.ms", 0, 10_000).percent(15),
-    Setting::one_of("milena.suspect.memory.percent", &["0", "1", "25", "99", "100"]).percent(15),
-    Setting::one_of("milena.take.back.duplicates", TRUE_OR_FALSE),
+    Setting::one_of("milena.unavailable.partitions.memory.percent", &["0", "1", "25", "99", "100"])
+        .percent(15),
+    Setting::one_of("milena.failover.allow.duplicates", TRUE_OR_FALSE),
     Setting::range("milena.batch.max.bytes", 1, 1 << 20).percent(8),
     Setting::range("milena.batch.max.records", 1, 1_000).percent(8),
     Setting::range("milena.replication.timeout.ms", 0, 60_000).percent(10),
@@ -239,7 +240,7 @@ impl ProducerPlan {
     /// Like `recovery_time`, but without waiting for timeouts. `None` if the settings make the client wait for them.
     #[must_use]
     pub fn failover_time(&self) -> Option<Duration> {
-        let floor = self.config.client.suspicion_floor;
+        let floor = self.config.client.unresponsive_timeout_min;
         let is_prompt = self.config.idempotence && !floor.is_zero() && floor <= Duration::from_millis(500);
         (is_prompt && self.can_work()).then(|| clients::backoff_time(&self.settings) + self.config.linger)
     }

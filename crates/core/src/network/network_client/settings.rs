@@ -31,7 +31,7 @@ impl NetworkSettings {
     pub(super) fn new(config: &ClientConfig) -> Self {
         let protocol = config.security_protocol;
         let mechanism = if protocol.has_sasl() { Some(config.sasl_mechanism.as_str().into()) } else { None };
-        let min_silence = config.suspicion_floor;
+        let min_silence = config.unresponsive_timeout_min;
         Self {
             client_id: config.client_id.clone(),
             security: ChannelSecurity { has_tls: protocol.has_tls(), mechanism },

@@ -56,7 +56,7 @@ pub enum StateChange {
     Connecting,
     /// Requests can be sent.
     Ready,
-    /// The node has been silent for longer than both its usual response time and `milena.suspicion.floor.ms`, or the connection ended
+    /// The node has been silent for longer than both its usual response time and `milena.unresponsive.timeout.min.ms`, or the connection ended
     /// without a response.
     Unresponsive {
         /// The duration without a response.

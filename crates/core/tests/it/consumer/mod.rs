@@ -634,7 +634,7 @@ fn consumer_20_offset_of_the_deleted_log_is_not_used() {
         let set = [
             ("auto.offset.reset", "earliest"),
             ("metadata.max.age.ms", "500"),
-            ("milena.suspicion.floor.ms", "0"),
+            ("milena.unresponsive.timeout.min.ms", "0"),
         ];
         let mut consumer = Consumer::new(&[1], &set);
         consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 6, epochs: vec![0; 6] });

@@ -18,7 +18,7 @@ use crate::support::{Reply, ms, secs};
 /// Slow brokers are not suspected.
 fn patient() -> ProducerConfig {
     let mut config = config();
-    config.client.suspicion_floor = Duration::ZERO;
+    config.client.unresponsive_timeout_min = Duration::ZERO;
     config
 }
 
