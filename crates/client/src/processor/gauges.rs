@@ -36,10 +36,10 @@ impl WorkCounts {
         let oldest_age = self.oldest_admitted_at.map_or(0.0, |at| (now - at).as_secs_f64() * 1e3);
         #[rustfmt::skip]
         let rows = [
-            ("records-in-work", Gauge, self.in_work as f64, "Records whose handlers are running."),
+            ("records-in-progress", Gauge, self.in_work as f64, "Records whose handlers are running."),
             ("records-waiting", Gauge, waiting as f64, "Records that wait for an earlier record with their key, a free handler, a retry or a dead-letter write."),
             ("oldest-record-age-ms", Gauge, oldest_age, "Milliseconds since the oldest unfinished record began to wait; 0 without one."),
-            ("partitions-at-bound", Gauge, self.paused_partitions as f64, "Partitions that pause, because too many of their records wait."),
+            ("partitions-paused", Gauge, self.paused_partitions as f64, "Partitions that pause, because too many of their records wait."),
             ("circuit-breaker-open", Gauge, f64::from(self.is_breaker_open), "1 while calls are limited because a dependency is unavailable; otherwise 0."),
             ("records-succeeded-total", Counter, self.successes as f64, "Records whose handlers have succeeded."),
             ("retries-total", Counter, self.retries as f64, "Calls of a handler after a failure."),

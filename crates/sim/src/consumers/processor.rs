@@ -127,7 +127,7 @@ async fn measure(program: Arc<Program>, control: GroupControl) {
             program.sim.visit("the circuit breaker of a processor was open");
         }
         let measured = WorkMetrics {
-            in_work: value("records-in-work") as usize,
+            in_work: value("records-in-progress") as usize,
             waiting: value("records-waiting") as usize,
             retries: value("retries-total") as usize,
             dead_letters: value("dead-letters-total") as usize,

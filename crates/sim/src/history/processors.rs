@@ -58,7 +58,7 @@ pub enum CallEnd {
 /// The metrics of a processor.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WorkMetrics {
-    /// records-in-work.
+    /// records-in-progress.
     pub in_work: usize,
     /// records-waiting.
     pub waiting: usize,

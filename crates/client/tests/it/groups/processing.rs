@@ -333,9 +333,9 @@ async fn processor_08_metrics_show_the_work_and_are_documented() -> TestResult {
     let consumer = subscribed(member(&broker))?;
     let control = consumer.control();
     let run = tokio::spawn(consumer.process(Order::ByPartition).max_waiting_records(3).run(|_| pending()));
-    wait_until(|| control.metrics().get("records-in-work") == Some(1.0)).await?;
+    wait_until(|| control.metrics().get("records-in-progress") == Some(1.0)).await?;
     let metrics = control.metrics();
-    assert_eq!((metrics.get("records-waiting"), metrics.get("partitions-at-bound")), (Some(2.0), Some(1.0)));
+    assert_eq!((metrics.get("records-waiting"), metrics.get("partitions-paused")), (Some(2.0), Some(1.0)));
     wait_until(|| control.metrics().get("oldest-record-age-ms") > metrics.get("oldest-record-age-ms"))
         .await?;
     let documentation = std::fs::read_to_string("../../docs/metrics.md")?;
@@ -345,7 +345,7 @@ async fn processor_08_metrics_show_the_work_and_are_documented() -> TestResult {
     }
     control.close();
     timeout(LIMIT, run).await???;
-    assert_eq!(control.metrics().get("records-in-work"), Some(0.0));
+    assert_eq!(control.metrics().get("records-in-progress"), Some(0.0));
     broker.shutdown().await?;
     Ok(())
 }
