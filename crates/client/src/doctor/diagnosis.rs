@@ -64,9 +64,9 @@ fn has_connected(visit: &Visit) -> bool {
 fn code_of(failure: &StepFailure) -> FindingCode {
     match (failure.step, failure.kind) {
         (StepKind::Name, _) => FindingCode::NameNotResolved,
-        (StepKind::Connection, FailureKind::Silent) => FindingCode::HostSilent,
+        (StepKind::Connection, FailureKind::Timeout) => FindingCode::HostUnresponsive,
         (StepKind::Connection, _) => FindingCode::ConnectionRefused,
-        (_, FailureKind::Silent) => FindingCode::BrokerSilent,
+        (_, FailureKind::Timeout) => FindingCode::BrokerUnresponsive,
         _ if failure.is_wrong_protocol => FindingCode::WrongSecurityProtocol,
         (StepKind::Login, _) => FindingCode::LoginFailed,
         (_, FailureKind::Refused) => FindingCode::ConnectionClosed,
@@ -204,7 +204,7 @@ impl<'a> Diagnosis<'a> {
         for visit in self.visits.clone() {
             if let Some(failure) = &visit.failure {
                 let code = code_of(failure);
-                let step = Some(failure.step).filter(|_| code == FindingCode::BrokerSilent);
+                let step = Some(failure.step).filter(|_| code == FindingCode::BrokerUnresponsive);
                 self.symptoms.push(Symptom {
                     severity: if self.has_unused_ip_version(visit) {
                         Severity::Advice
@@ -224,7 +224,7 @@ impl<'a> Diagnosis<'a> {
                 // No step was silent, but a report without any metadata must not look healthy.
                 self.symptoms.push(Symptom {
                     severity: Severity::Fault,
-                    code: FindingCode::BrokerSilent,
+                    code: FindingCode::BrokerUnresponsive,
                     scope: self.scope(visit),
                     item: self.label(visit),
                     detail: "it is so slow that no metadata has arrived in the whole run".to_owned(),
@@ -276,7 +276,7 @@ impl<'a> Diagnosis<'a> {
                     .map_or_else(|| "a certificate".to_owned(), |name| format!("CN={name}"));
                 self.add(
                     Severity::Advice,
-                    FindingCode::CertificateEndsSoon,
+                    FindingCode::CertificateExpiresSoon,
                     format!("{name} of {owner}"),
                     detail,
                 );
@@ -479,7 +479,7 @@ impl<'a> Diagnosis<'a> {
             let mut lacks = |severity, right| {
                 self.add(
                     severity,
-                    FindingCode::MissingRight,
+                    FindingCode::MissingPermission,
                     format!("{right} on topic {topic}"),
                     String::new(),
                 );
@@ -518,7 +518,7 @@ impl<'a> Diagnosis<'a> {
                 Some(Ok(false)) => {
                     self.add(
                         Severity::Fault,
-                        FindingCode::MissingRight,
+                        FindingCode::MissingPermission,
                         format!("Read on group {group}"),
                         String::new(),
                     );

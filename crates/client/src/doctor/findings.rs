@@ -97,8 +97,8 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
     match code {
         FindingCode::NameNotResolved => format!("cannot resolve {addresses}"),
         FindingCode::ConnectionRefused => format!("cannot connect to {addresses}"),
-        FindingCode::HostSilent => format!("packets to {addresses} are dropped"),
-        FindingCode::BrokerSilent => {
+        FindingCode::HostUnresponsive => format!("packets to {addresses} are dropped"),
+        FindingCode::BrokerUnresponsive => {
             format!("the connection to {addresses} is accepted, but gets no response")
         }
         FindingCode::ConnectionClosed => format!("the connection to {addresses} is accepted, but not served"),
@@ -117,8 +117,8 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
         FindingCode::NoLeader => format!("{partitions} without a leader"),
         FindingCode::BelowMinIsr => format!("{partitions} below min.insync.replicas"),
         FindingCode::TopicMissing => counted(count, "missing topic"),
-        FindingCode::MissingRight => format!("this user lacks {}", counted(count, "right")),
-        FindingCode::CertificateEndsSoon => {
+        FindingCode::MissingPermission => format!("this user lacks {}", counted(count, "right")),
+        FindingCode::CertificateExpiresSoon => {
             format!("{} close to expiry", counted(count, "certificate"))
         }
         FindingCode::NoSpareReplica => format!("{partitions} without a replica to spare"),
@@ -137,8 +137,8 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
     match code {
         Code::NameNotResolved
         | Code::ConnectionRefused
-        | Code::HostSilent
-        | Code::BrokerSilent
+        | Code::HostUnresponsive
+        | Code::BrokerUnresponsive
         | Code::ConnectionClosed
         | Code::NotABroker
         | Code::WrongSecurityProtocol
@@ -148,7 +148,7 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
                 "The host's other IP version works. A client that tries this one first waits for its connection timeout."
             }
             _ if !can_start => "No client with these settings can start on this machine.",
-            (Scope::Bootstrap, Code::HostSilent | Code::BrokerSilent) => {
+            (Scope::Bootstrap, Code::HostUnresponsive | Code::BrokerUnresponsive) => {
                 "A client that picks this address waits for a timeout before it tries the next one. So some starts and \
                  metadata refreshes hang, and others do not."
             }
@@ -180,11 +180,13 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
         Code::TopicMissing => {
             "Consumers get no records. Producers time out, or create the topic with the defaults of the cluster."
         }
-        Code::MissingRight if severity == Severity::Advice => {
+        Code::MissingPermission if severity == Severity::Advice => {
             "This user can either produce or consume, but not both. That may be intended."
         }
-        Code::MissingRight => "Clients fail with TOPIC_AUTHORIZATION_FAILED or GROUP_AUTHORIZATION_FAILED.",
-        Code::CertificateEndsSoon => {
+        Code::MissingPermission => {
+            "Clients fail with TOPIC_AUTHORIZATION_FAILED or GROUP_AUTHORIZATION_FAILED."
+        }
+        Code::CertificateExpiresSoon => {
             "Once it expires, new connections fail. Existing connections keep working, so the failure may show only at the next restart."
         }
         Code::NoSpareReplica => "If one more broker stops, even for a restart, producers with acks=all fail.",
@@ -211,13 +213,13 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
         Code::ConnectionRefused => {
             return or_address("Start the broker, check its listeners and published ports");
         }
-        Code::HostSilent => return or_address("Bring the host back, open the firewall"),
+        Code::HostUnresponsive => return or_address("Bring the host back, open the firewall"),
         Code::ConnectionClosed => return or_address("Read the broker's log, check any proxy in between"),
         Code::NotABroker => return or_address("Check the port"),
         Code::WrongCluster | Code::WrongBroker => {
             return or_address("Correct the DNS entry or the port mapping");
         }
-        Code::BrokerSilent => {
+        Code::BrokerUnresponsive => {
             "Check whether the broker is frozen or overloaded, and any proxy in between. For a login, also check the \
              identity provider."
         }
@@ -244,10 +246,10 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
             "Start the missing brokers, or find out why their replicas fall behind."
         }
         Code::TopicMissing => "Check the name, or create the topic with `milena topics create`.",
-        Code::MissingRight => {
+        Code::MissingPermission => {
             "If the user needs the permission, an administrator can grant it with `milena acls add`."
         }
-        Code::CertificateEndsSoon => "Renew the certificate.",
+        Code::CertificateExpiresSoon => "Renew the certificate.",
         Code::NoSpareReplica | Code::MinIsrAboveReplicas => {
             "Keep more replicas in sync than min.insync.replicas requires. The usual setup is 3 replicas and min.insync.replicas=2."
         }

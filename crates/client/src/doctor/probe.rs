@@ -59,7 +59,7 @@ impl Limits {
             return ProbeError::OutOfTime;
         }
         let reason = format!("no response for {:.1} s", waited.as_secs_f64());
-        ProbeError::Failed(StepFailure::new(step, FailureKind::Silent, &reason))
+        ProbeError::Failed(StepFailure::new(step, FailureKind::Timeout, &reason))
     }
 }
 
@@ -344,13 +344,13 @@ impl<C: Connector> Probe<C> {
         match event {
             None => self.error = Some(self.limits.expire(self.steps.current(), since)),
             Some(Event::TlsFailed { reason, is_wrong_protocol, .. }) => {
-                let failure = StepFailure::new(StepKind::Tls, FailureKind::Wrong, &reason);
+                let failure = StepFailure::new(StepKind::Tls, FailureKind::Mismatch, &reason);
                 self.error = Some(self.steps.fail(StepFailure { is_wrong_protocol, ..failure }));
             }
             Some(Event::Disconnected { reason, is_hang_up: false, .. })
                 if self.steps.current() != StepKind::Connection =>
             {
-                let failure = StepFailure::new(self.steps.current(), FailureKind::Wrong, &reason);
+                let failure = StepFailure::new(self.steps.current(), FailureKind::Mismatch, &reason);
                 self.error = Some(self.steps.fail(failure));
             }
             Some(event) => {
@@ -373,9 +373,11 @@ impl<C: Connector> Probe<C> {
                 let failure = match *cause {
                     DisconnectCause::AuthenticationFailed { is_wrong_protocol, .. } => StepFailure {
                         is_wrong_protocol,
-                        ..StepFailure::new(StepKind::Login, FailureKind::Wrong, reason)
+                        ..StepFailure::new(StepKind::Login, FailureKind::Mismatch, reason)
                     },
-                    DisconnectCause::ProtocolViolation => StepFailure::new(step, FailureKind::Wrong, reason),
+                    DisconnectCause::ProtocolViolation => {
+                        StepFailure::new(step, FailureKind::Mismatch, reason)
+                    }
                     _ => StepFailure::new(step, FailureKind::Refused, reason),
                 };
                 let may_reconnect = matches!(
@@ -395,5 +397,5 @@ impl<C: Connector> Probe<C> {
 }
 
 fn wrong_response(failure: &RequestFailure) -> ProbeError {
-    ProbeError::Failed(StepFailure::new(StepKind::Metadata, FailureKind::Wrong, &failure.to_string()))
+    ProbeError::Failed(StepFailure::new(StepKind::Metadata, FailureKind::Mismatch, &failure.to_string()))
 }

@@ -142,9 +142,9 @@ named_enum! {
         /// The name is unknown, or the connection was refused or closed.
         Refused = "refused",
         /// There was no response.
-        Silent = "silent",
+        Timeout = "timeout",
         /// The peer has responded, but it does not fit the client's settings.
-        Wrong = "wrong",
+        Mismatch = "mismatch",
     }
 }
 
@@ -183,9 +183,9 @@ named_enum! {
         /// No program listens at an address, or there is no route to it.
         ConnectionRefused = "connection_refused",
         /// The packets to an address vanish.
-        HostSilent = "host_silent",
+        HostUnresponsive = "host_unresponsive",
         /// An address accepts connections, but does not respond on them.
-        BrokerSilent = "broker_silent",
+        BrokerUnresponsive = "broker_unresponsive",
         /// An address accepts connections, and closes them.
         ConnectionClosed = "connection_closed",
         /// A program other than a broker listens at an address.
@@ -213,9 +213,9 @@ named_enum! {
         /// A named topic does not exist.
         TopicMissing = "topic_missing",
         /// The user lacks a permission on a named topic or group.
-        MissingRight = "missing_right",
+        MissingPermission = "missing_permission",
         /// The certificate of a broker or of the client expires soon.
-        CertificateEndsSoon = "certificate_ends_soon",
+        CertificateExpiresSoon = "certificate_expires_soon",
         /// Partitions stop accepting records if one more replica fails.
         NoSpareReplica = "no_spare_replica",
         /// Partitions have replicas that are not in sync, but can lose another one.

@@ -123,10 +123,10 @@ fn codes(report: &Report) -> Vec<(Severity, Code)> {
 const FAULTS: &[(Change, Code, &str)] = &[
     (|case| case.fail(3, StepKind::Name, FailureKind::Refused), Code::NameNotResolved, "an advertised address: b3:9092 (broker 3)"),
     (|case| case.fail(3, StepKind::Connection, FailureKind::Refused), Code::ConnectionRefused, "b3:9092"),
-    (|case| case.fail(2, StepKind::Connection, FailureKind::Silent), Code::HostSilent, "bootstrap and advertised"),
-    (|case| case.fail(3, StepKind::Login, FailureKind::Silent), Code::BrokerSilent, "in the step `login`"),
+    (|case| case.fail(2, StepKind::Connection, FailureKind::Timeout), Code::HostUnresponsive, "bootstrap and advertised"),
+    (|case| case.fail(3, StepKind::Login, FailureKind::Timeout), Code::BrokerUnresponsive, "in the step `login`"),
     (|case| case.fail(3, StepKind::Tls, FailureKind::Refused), Code::ConnectionClosed, "b3:9092"),
-    (|case| case.fail(3, StepKind::Tls, FailureKind::Wrong), Code::TlsFailed, "b3:9092"),
+    (|case| case.fail(3, StepKind::Tls, FailureKind::Mismatch), Code::TlsFailed, "b3:9092"),
     (|case| case.add_dead_ip("10.0.0.9", FailureKind::Refused), Code::ConnectionRefused, "b1:9092 [10.0.0.9]"),
     (|case| case.view(3).cluster_id = Some("other".to_owned()), Code::WrongCluster, "`other`, not `ours`"),
     (|case| case.round.visits[2].identities = [(3, false)].into(), Code::WrongBroker, "it is not broker 3"),
@@ -141,22 +141,22 @@ const FAULTS: &[(Change, Code, &str)] = &[
     (|case| case.partition(1).isr_size = 1, Code::BelowMinIsr, "1 of 3 replicas in sync, min.insync.replicas=2"),
     (|case| { case.details().min_isr.insert("t".to_owned(), 4); case.details().limits_min_isr = false; }, Code::BelowMinIsr, "t-0"),
     (|case| { case.setup.topics = vec!["x".to_owned()]; case.details().topics[0] = Ok(TopicAccess::Missing); }, Code::TopicMissing, ": x"),
-    (|case| case.details().topics[0] = Ok(TopicAccess::Denied), Code::MissingRight, "Read on topic t, Write on topic t"),
-    (|case| case.details().topics[0] = Ok(TopicAccess::Visible { can_read: false, can_write: true }), Code::MissingRight, "Read on topic t"),
-    (|case| case.details().groups[0] = Ok(false), Code::MissingRight, "Read on group g"),
+    (|case| case.details().topics[0] = Ok(TopicAccess::Denied), Code::MissingPermission, "Read on topic t, Write on topic t"),
+    (|case| case.details().topics[0] = Ok(TopicAccess::Visible { can_read: false, can_write: true }), Code::MissingPermission, "Read on topic t"),
+    (|case| case.details().groups[0] = Ok(false), Code::MissingPermission, "Read on group g"),
 ];
 
 #[rustfmt::skip]
 const ADVICE: &[(Change, Code, &str)] = &[
-    (|case| case.add_dead_ip("fd00::1", FailureKind::Silent), Code::HostSilent, "[fd00::1]"),
+    (|case| case.add_dead_ip("fd00::1", FailureKind::Timeout), Code::HostUnresponsive, "[fd00::1]"),
     (|case| case.everywhere(|partition| partition.isr_size = 2), Code::NoSpareReplica, "2 of 3 replicas in sync"),
     (|case| { case.everywhere(|partition| partition.isr_size = 2); case.details().min_isr.insert("t".to_owned(), 1); }, Code::UnderReplicated, "t-0"),
     (|case| { case.details().min_isr.insert("t".to_owned(), 4); }, Code::MinIsrAboveReplicas, "t-0"),
     (|case| case.view(1).brokers.values_mut().for_each(|broker| broker.rack = Some("a".to_owned())), Code::OneRack, "t-0: rack `a`"),
     (|case| case.setup.bootstrap.truncate(1), Code::SingleBootstrapAddress, "b1:9092"),
-    (|case| case.round.visits[1].certificates = case.certificate(365, 9), Code::CertificateEndsSoon, "b2:9092: it expires in 9 days"),
-    (|case| case.setup.client_certificates = case.certificate(365, 1), Code::CertificateEndsSoon, "this client: it expires within 24 h"),
-    (|case| case.details().topics[0] = Ok(TopicAccess::Visible { can_read: true, can_write: false }), Code::MissingRight, "Write on topic t"),
+    (|case| case.round.visits[1].certificates = case.certificate(365, 9), Code::CertificateExpiresSoon, "b2:9092: it expires in 9 days"),
+    (|case| case.setup.client_certificates = case.certificate(365, 1), Code::CertificateExpiresSoon, "this client: it expires within 24 h"),
+    (|case| case.details().topics[0] = Ok(TopicAccess::Visible { can_read: true, can_write: false }), Code::MissingPermission, "Write on topic t"),
 ];
 
 #[test]
@@ -222,14 +222,14 @@ fn doctor_03_broker_that_follows_a_busy_cluster_is_not_stale() {
 
 #[test]
 fn silent_broker_stays_a_fault_after_it_has_left_the_metadata() {
-    let first = Case::with(|case| case.fail(3, StepKind::Connection, FailureKind::Silent));
+    let first = Case::with(|case| case.fail(3, StepKind::Connection, FailureKind::Timeout));
     let second = Case::with(|case| {
-        case.fail(3, StepKind::Connection, FailureKind::Silent);
+        case.fail(3, StepKind::Connection, FailureKind::Timeout);
         (1..=2).for_each(|id| case.view(id).brokers.retain(|id, _| *id < 3));
     });
     assert_eq!(
         codes(&judge(&first.setup, &first.round, Some(&second.round))),
-        [(Severity::Fault, Code::HostSilent)]
+        [(Severity::Fault, Code::HostUnresponsive)]
     );
 }
 
@@ -257,7 +257,7 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
 #[test]
 fn doctor_04_run_that_ends_without_any_metadata_has_a_fault() {
     let case = Case::with(|case| case.round.visits.iter_mut().for_each(|visit| visit.view = None));
-    assert_eq!(codes(&case.lasting()), [(Severity::Fault, Code::BrokerSilent)]);
+    assert_eq!(codes(&case.lasting()), [(Severity::Fault, Code::BrokerUnresponsive)]);
 }
 
 #[test]
@@ -306,7 +306,7 @@ async fn doctor_05_dead_hosts_and_slow_names_take_at_most_10_s() -> Result<()> {
     assert!(started_at.elapsed() <= DEFAULT_TIMEOUT);
     assert_eq!(
         codes(&report),
-        [(Severity::Fault, Code::NameNotResolved), (Severity::Fault, Code::HostSilent)]
+        [(Severity::Fault, Code::NameNotResolved), (Severity::Fault, Code::HostUnresponsive)]
     );
     assert_eq!(report.endpoints.len(), ADDRESSES_MAX);
     assert!(report.skipped[0].check.ends_with("and 595 more"), "{:?}", report.skipped);

@@ -86,10 +86,10 @@ async fn doctor_02_bootstrap_host_whose_packets_vanish() -> TestResult {
     let (cluster, dead) = (builder(1).start().await?, builder(1).start().await?);
     let _fault = dead.black_hole(1)?;
     let report = Doctor::new(format!("{},{}", dead.bootstrap(), cluster.bootstrap())).run().await?;
-    let code = if cfg!(target_os = "linux") { Code::HostSilent } else { Code::BrokerSilent };
+    let code = if cfg!(target_os = "linux") { Code::HostUnresponsive } else { Code::BrokerUnresponsive };
     assert_findings(&report, &[(code, &dead.bootstrap())]);
-    assert!(report.findings[0].remedy.contains("bootstrap.servers") || code == Code::BrokerSilent);
-    assert_eq!(report.endpoints[0].failure.as_ref().map(|failure| failure.kind), Some(FailureKind::Silent));
+    assert!(report.findings[0].remedy.contains("bootstrap.servers") || code == Code::BrokerUnresponsive);
+    assert_eq!(report.endpoints[0].failure.as_ref().map(|failure| failure.kind), Some(FailureKind::Timeout));
     assert_eq!(report.cluster_id, Some(cluster.cluster_id()));
     Ok(())
 }
@@ -98,7 +98,7 @@ async fn doctor_02_bootstrap_host_whose_packets_vanish() -> TestResult {
 async fn doctor_02_frozen_broker_is_silent_after_the_connection() -> TestResult {
     let never_accepts = TcpListener::bind("127.0.0.1:0").await?;
     let report = Doctor::new(never_accepts.local_addr()?.to_string()).run().await?;
-    assert_findings(&report, &[(Code::BrokerSilent, "in the step `versions`")]);
+    assert_findings(&report, &[(Code::BrokerUnresponsive, "in the step `versions`")]);
     Ok(())
 }
 
@@ -213,7 +213,7 @@ async fn doctor_04_missing_rights_are_findings_or_skip_a_check() -> TestResult {
     ];
     Admin::new(cluster.admin_config())?.create_acls(acls).await?.all()?;
     let report = patient(cluster.client_config()).topics(["t"]).groups(["g", "allowed"]).run().await?;
-    assert_findings(&report, &[(Code::MissingRight, "2 rights: Read on topic t, Read on group g")]);
+    assert_findings(&report, &[(Code::MissingPermission, "2 rights: Read on topic t, Read on group g")]);
     let [skipped] = &report.skipped[..] else { panic!("{report:#?}") };
     assert!(skipped.check == "min.insync.replicas of t" && skipped.reason.contains("DescribeConfigs"));
     Ok(())
@@ -237,7 +237,7 @@ async fn doctor_02_certificates_that_end_soon_are_advice() -> TestResult {
         "CN=ada of this client: it expires in 5 days; CN=broker of {}: it expires in 9 days",
         broker.address()
     );
-    assert_findings(&report, &[(Code::CertificateEndsSoon, &text)]);
+    assert_findings(&report, &[(Code::CertificateExpiresSoon, &text)]);
     assert!(!report.has_fault());
     Ok(())
 }

@@ -142,8 +142,8 @@ impl Session {
             ("wrong password", self.login(&kafka, "ada", "wrong"), &[Code::LoginFailed]),
             ("expired certificate", tls("EXPIRED"), &[Code::TlsFailed]),
             ("no client certificate", tls("MUTUAL"), &[Code::TlsFailed]),
-            ("certificate that ends soon", tls("SOON"), &[Code::CertificateEndsSoon]),
-            ("user without rights", self.login(&kafka, "bob", "right"), &[Code::MissingRight]),
+            ("certificate that ends soon", tls("SOON"), &[Code::CertificateExpiresSoon]),
+            ("user without rights", self.login(&kafka, "bob", "right"), &[Code::MissingPermission]),
             ("mistyped topic", plain().topics(["odrers"]), &[Code::TopicMissing]),
         ] {
             self.expect(name, &doctor, expected).await?;
@@ -182,7 +182,7 @@ impl Session {
             (
                 "the incident: a bootstrap host whose packets vanish",
                 with(dead.bootstrap()),
-                &[Code::HostSilent],
+                &[Code::HostUnresponsive],
             ),
             ("two clusters in the bootstrap list", with(other.bootstrap()), &[Code::TwoClusters]),
             ("a proxy swaps two brokers", Doctor::new(&swapped), &[Code::WrongBroker]),
@@ -201,8 +201,9 @@ impl Session {
         self.expect("a broker has stopped", &survivors, &expected).await?;
 
         other.pause(1)?;
-        let report =
-            self.expect("a frozen broker", &Doctor::new(other.bootstrap()), &[Code::BrokerSilent]).await?;
+        let report = self
+            .expect("a frozen broker", &Doctor::new(other.bootstrap()), &[Code::BrokerUnresponsive])
+            .await?;
         report.skipped.first().context("checks without a broker must be skipped").map(drop)
     }
 }
