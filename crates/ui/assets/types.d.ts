@@ -51,11 +51,11 @@ interface Histogram { from: number; step_ms: number; counts: number[] }
 
 interface Group {
   name: string; type: string; state: string; members: number; behind_ms: number | null; lags: number[]; growing_since: number | null; old_since: number | null;
-  lag: number | null; unknown: number; beyond_end: number; deleted_unread: number; topic_left: boolean; stuck_since: number | null;
+  lag: number | null; unknown: number; beyond_end: number; deleted_unread: number; topic_unassigned: boolean; stuck_since: number | null;
 }
 interface GroupPartition {
   topic: string; partition: number; committed: number | null; end?: number; members: number; client_id?: string; host?: string;
-  lag: number | null; beyond_end: boolean; deleted_unread: number; topic_left: boolean; stuck_since: number | null; old: boolean;
+  lag: number | null; beyond_end: boolean; deleted_unread: number; topic_unassigned: boolean; stuck_since: number | null; old: boolean;
 }
 interface GroupList extends List<Group> { omitted: number; omitted_matches: string[]; streams_groups: number; incomplete: string | null }
 interface GroupDetail extends Group {

@@ -383,7 +383,7 @@ test('ui_36_lag_counts_only_what_the_group_can_read', async () => {
   const page = await open(ui, 'groups/moved');
   await expectText(rowsOf(page, 'Groups'), /^aheadEmpty0beyond the end ––\novertakenEmpty095 deleted unread 10.*\nmovedStable13(–|\d+ s)$/);
   await expectText(page.locator('.head'), /ahead has committed beyond the end of 1 partition/);
-  await expectText(rowsOf(page, 'Offsets'), /^read-0971003.*\nleft-05100topic left 95–$/);
+  await expectText(rowsOf(page, 'Offsets'), /^read-0971003.*\nleft-05100unassigned 95–$/);
   await Promise.all([member.stop(), ui.stop()]);
 });
 

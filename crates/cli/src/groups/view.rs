@@ -251,7 +251,7 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
                 "lag": lag.lag(),
                 "is_beyond_end": lag.is_beyond_end(),
                 "deleted_unread": lag.deleted_unread(),
-                "is_topic_left": lag.is_topic_left,
+                "is_topic_unassigned": lag.is_topic_unassigned,
                 "member": owners(group, lag).first(),
                 "members": owners(group, lag),
             })
@@ -292,7 +292,7 @@ fn warnings(summary: &LagSummary) -> Vec<String> {
 
 fn note(partition: &PartitionLag) -> String {
     match partition.deleted_unread() {
-        _ if partition.is_topic_left => "not in the total: no member reads this topic".to_owned(),
+        _ if partition.is_topic_unassigned => "not in the total: no member reads this topic".to_owned(),
         _ if partition.is_beyond_end() => "beyond the end".to_owned(),
         0 => String::new(),
         deleted => format!("{deleted} deleted unread"),

@@ -52,7 +52,7 @@ pub struct PartitionLag {
     /// Whether the group's members read other topics, but not this one. Such a partition is not included in any total.
     ///
     /// It is `false` while the assignment is unknown: without members, and during the rebalance of a classic group.
-    pub is_topic_left: bool,
+    pub is_topic_unassigned: bool,
 }
 
 impl PartitionLag {
@@ -114,7 +114,7 @@ impl LagSummary {
 impl<'a> FromIterator<&'a PartitionLag> for LagSummary {
     fn from_iter<I: IntoIterator<Item = &'a PartitionLag>>(partitions: I) -> Self {
         let mut summary = Self::default();
-        for partition in partitions.into_iter().filter(|partition| !partition.is_topic_left) {
+        for partition in partitions.into_iter().filter(|partition| !partition.is_topic_unassigned) {
             summary.deleted_unread = summary.deleted_unread.saturating_add(partition.deleted_unread());
             match partition.lag() {
                 Some(lag) => summary.total = Some(summary.total.unwrap_or(0).saturating_add(lag)),
@@ -171,7 +171,7 @@ impl GroupLag {
         }
         if let Some(read) = assigned_topics(&self.description) {
             for (partition, lag) in &mut self.partitions {
-                lag.is_topic_left = !read.contains(&*partition.topic);
+                lag.is_topic_unassigned = !read.contains(&*partition.topic);
             }
         }
         self

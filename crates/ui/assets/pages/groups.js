@@ -61,7 +61,7 @@ function summary({ rows, total, omitted, after }) {
 
 /** What the number of a lag does not say. @param {Group | GroupPartition} of */
 function lagTags(of) {
-  if (of.topic_left) return html`<span class="tag" title="The members read other topics now, so this lag counts in no sum.">topic left</span> `;
+  if (of.topic_unassigned) return html`<span class="tag" title="The members read other topics now, so this lag counts in no sum.">unassigned</span> `;
   const age = 'old' in of ? of.old && 'old' : of.old_since && `old: ${ago(of.old_since)}`;
   return html`
     ${!!of.beyond_end && html`<span class="tag bad" title="The committed offset is larger than the end offset, so the group can miss records.">beyond the end</span> `}
@@ -108,7 +108,7 @@ function GroupCard({ name, tag }) {
       <tr key="${topic}-${partition}">
         <td class="wraps"><a data-row href=${path(['topics', topic], { partition, from: `offset:${committed ?? 0}` })}>${topic}-${partition}</a></td>
         ${[committed, end].map((number) => html`<td class="num">${int(number)}</td>`)}
-        <td class="num ${row.topic_left ? 'muted' : ''}">${lagTags(row)}${int(row.lag)}</td>
+        <td class="num ${row.topic_unassigned ? 'muted' : ''}">${lagTags(row)}${int(row.lag)}</td>
         <td class="mono muted wraps">${members > 1 ? counted(members, 'member') : member({ client_id, host })}</td>
       </tr>`;
   };

@@ -32,7 +32,7 @@ impl CommitProgress {
         let previous = std::mem::take(&mut self.0);
         for (id, partition) in partitions {
             // Many clients never commit past the last transaction marker, which leaves a harmless lag of 1.
-            if !has_members || partition.is_topic_left || partition.lag().unwrap_or(0) <= 1 {
+            if !has_members || partition.is_topic_unassigned || partition.lag().unwrap_or(0) <= 1 {
                 continue;
             }
             let PartitionLag { committed, share_lag, .. } = *partition;

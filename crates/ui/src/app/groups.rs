@@ -75,7 +75,9 @@ impl WatchedGroup {
 
     /// Returns the partition with the largest lag.
     pub(crate) fn slowest(&self) -> Option<&(TopicPartition, PartitionLag)> {
-        self.partitions.iter().find(|(_, partition)| !partition.is_topic_left && partition.lag().is_some())
+        self.partitions
+            .iter()
+            .find(|(_, partition)| !partition.is_topic_unassigned && partition.lag().is_some())
     }
 
     /// Whether `first_unread` is still the first unread record.
@@ -117,7 +119,7 @@ impl WatchedGroup {
             "unknown": summary.unknown_partitions,
             "beyond_end": summary.partitions_beyond_end,
             "deleted_unread": summary.deleted_unread,
-            "topic_left": topic.is_some() && self.partitions_of(topic).all(|partition| partition.is_topic_left),
+            "topic_unassigned": topic.is_some() && self.partitions_of(topic).all(|partition| partition.is_topic_unassigned),
             "old_since": self.old_since,
             "behind_ms": self.behind_ms(),
             "lags": self.history.spark(),
@@ -139,7 +141,7 @@ impl WatchedGroup {
                 "lag": partition.lag(),
                 "beyond_end": partition.is_beyond_end(),
                 "deleted_unread": partition.deleted_unread(),
-                "topic_left": partition.is_topic_left,
+                "topic_unassigned": partition.is_topic_unassigned,
                 "stuck_since": self.progress.stuck_since(id, self.updated_at),
                 "old": self.old_ends.contains(id),
                 "members": partition.owners.len(),

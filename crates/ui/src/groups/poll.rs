@@ -117,7 +117,7 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
     }
     let mut partitions = Vec::from_iter(lag.partitions);
     partitions.sort_by_key(|(_, partition)| {
-        (partition.is_topic_left, !partition.is_beyond_end(), Reverse(partition.lag()))
+        (partition.is_topic_unassigned, !partition.is_beyond_end(), Reverse(partition.lag()))
     });
     let (history, progress, first_unread, old_since) =
         old.map(|old| (old.history, old.progress, old.first_unread, old.old_since)).unwrap_or_default();

@@ -89,7 +89,7 @@ async fn topic_that_the_group_has_left_is_not_in_the_total() -> TestResult {
         };
         let group = tokio::time::timeout(LIMIT, stable).await??;
         let left = &group.partitions[&first()];
-        assert_eq!((left.is_topic_left, left.lag()), (true, Some(3)), "{protocol}");
+        assert_eq!((left.is_topic_unassigned, left.lag()), (true, Some(3)), "{protocol}");
         assert_eq!((group.total(), group.is_total_partial()), (Some(0), false), "{protocol}");
     }
     Ok(())
