@@ -123,7 +123,7 @@ export interface PlayedScenario {
 }
 
 export interface Finding {
-  kind: "lost" | "skipped" | "missing" | "twice" | "stalled" | "left-open" | "not-tested";
+  kind: "lost" | "skipped" | "missing" | "duplicated" | "stalled" | "left-open" | "not-tested";
   fails: boolean;
   /** Records or keys, but milliseconds for a stall and for what was left open. */
   count: number;

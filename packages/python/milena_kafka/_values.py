@@ -91,7 +91,7 @@ class PlayedScenario:
 
 @dataclass(frozen=True)
 class Finding:
-    """`kind` is `lost`, `skipped`, `missing`, `twice`, `stalled`, `left-open` or `not-tested`.
+    """`kind` is `lost`, `skipped`, `missing`, `duplicated`, `stalled`, `left-open` or `not-tested`.
 
     `count` is records or keys, but milliseconds for a stall and for what was left open.
     """

@@ -155,7 +155,7 @@ fn finding_tag(finding: &Finding) -> (&'static str, &'static str) {
         FindingKind::Lost => (class, "lost"),
         FindingKind::Skipped => (class, "skipped"),
         FindingKind::Missing => (class, "missing"),
-        FindingKind::Twice => (class, "twice"),
+        FindingKind::Duplicated => (class, "duplicated"),
         FindingKind::Stalled => (class, "stalled"),
         FindingKind::LeftOpen => (class, "left open"),
         FindingKind::NotTested => ("", "not tested"),
@@ -196,7 +196,7 @@ fn write_clients(f: &mut Formatter<'_>, clients: &[ClientSummary]) -> fmt::Resul
         let flags = flags.into_iter().filter_map(|(is_set, word)| is_set.then_some(word));
         let settings: Vec<&str> = acks.as_deref().into_iter().chain(flags).collect();
         write!(f, "<tr><td>{}<td>{}", Escaped(&client.name), settings.join(", "))?;
-        for number in [client.written, client.read, client.commits] {
+        for number in [client.records_written, client.offsets_read, client.commits] {
             write!(f, r#"<td class="num">{}"#, count(number))?;
         }
     }

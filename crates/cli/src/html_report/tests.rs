@@ -15,14 +15,14 @@ fn report(text: &str) -> Report {
             "evidence": [{ "topic": text, "partition": 0, "offsets": [310, 354], "from_ms": 2000, "to_ms": 2500 }],
         }],
         "clients": [{
-            "name": name, "written": 5, "read": 0, "commits": 0, "acks": 1, "is_idempotent": false, "is_transactional": false,
-            "reads_committed": false,
+            "name": name, "records_written": 5, "offsets_read": 0, "commits": 0, "acks": 1, "is_idempotent": false,
+            "is_transactional": false, "reads_committed": false,
         }],
         "timeline": {
             "step_ms": 2500,
-            "faults": [{ "what": text, "brokers": [2], "from_ms": 2000, "to_ms": null }],
+            "faults": [{ "description": text, "brokers": [2], "from_ms": 2000, "to_ms": null }],
             "leaders": [leader(0, 2), leader(2500, -1), leader(5000, 3)],
-            "rates": [{ "client": name, "written": [50, 0, 25, 5000], "read": [0, 0, 0, 0] }],
+            "rates": [{ "client": name, "records_written": [50, 0, 25, 5000], "offsets_read": [0, 0, 0, 0] }],
         },
     });
     serde_json::from_value(report).unwrap()

@@ -86,9 +86,9 @@ fn write_rows<L: Display, T>(
 fn write_faults(f: &mut Formatter<'_>, axis: &TimeAxis, faults: &[FaultSpan]) -> fmt::Result {
     let mut rows = Vec::<(&String, Vec<&FaultSpan>)>::new();
     for fault in faults {
-        match rows.iter_mut().take(MAX_ROWS).find(|(what, _)| **what == fault.what) {
+        match rows.iter_mut().take(MAX_ROWS).find(|(text, _)| **text == fault.description) {
             Some((_, row)) => row.push(fault),
-            None => rows.push((&fault.what, vec![fault])),
+            None => rows.push((&fault.description, vec![fault])),
         }
     }
     write_rows(f, "Faults", &rows, |f, faults| {
@@ -141,7 +141,7 @@ fn write_rates(f: &mut Formatter<'_>, axis: &TimeAxis, report: &Report) -> fmt::
     let step_ms = report.timeline.step_ms.max(1);
     let mut rows = Vec::new();
     for rate in &report.timeline.rates {
-        for (verb, steps) in [("writes", &rate.written), ("reads", &rate.read)] {
+        for (verb, steps) in [("writes", &rate.records_written), ("reads", &rate.offsets_read)] {
             if let Some(&peak) = steps.iter().max().filter(|peak| **peak > 0) {
                 rows.push((format!("{verb}: {}", rate.client), (verb, steps, peak)));
             }

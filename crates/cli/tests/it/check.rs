@@ -166,7 +166,7 @@ async fn check_01_scenarios_play_their_faults_and_spare_a_sound_client() -> anyh
                 report.timeline.faults
             );
             assert!(
-                faults.any(|span| span.what.starts_with(fault)),
+                faults.any(|span| span.description.starts_with(fault)),
                 "{scenario}: {:?}",
                 report.timeline.faults
             );

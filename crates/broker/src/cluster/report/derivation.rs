@@ -67,7 +67,7 @@ fn scenario_finding(played: &PlayedScenario) -> Option<Finding> {
             format!("{} was not tested: {reason}.", played.scenario),
         ));
     }
-    let (client, waited) = played.stuck.as_ref()?;
+    let (client, waited) = played.stalled_client.as_ref()?;
     let summary = format!(
         "{client} did not work again within {} after {} had healed.",
         seconds(*waited),
@@ -90,20 +90,21 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
         };
         let (summary, rate) = clients.entry(client).or_insert_with(|| {
             let (name, steps) = (facts.name(client), vec![0; step_of(journal.now) + 1]);
-            let rate = ClientRate { client: name.clone(), written: steps.clone(), read: steps };
+            let rate =
+                ClientRate { client: name.clone(), records_written: steps.clone(), offsets_read: steps };
             (ClientSummary { name, ..ClientSummary::default() }, rate)
         });
         match &event.action {
             ClientAction::Append(append) if !append.is_duplicate => {
-                summary.written += append.records();
-                rate.written[step_of(event.at)] += append.records();
+                summary.records_written += append.records();
+                rate.records_written[step_of(event.at)] += append.records();
                 summary.acks = Some(append.acks);
                 summary.is_idempotent = append.producer_id >= 0;
                 summary.is_transactional |= append.is_transactional;
             }
             ClientAction::Fetch(fetch) => {
-                summary.read += fetch.to.abs_diff(fetch.from);
-                rate.read[step_of(event.at)] += fetch.to.abs_diff(fetch.from);
+                summary.offsets_read += fetch.to.abs_diff(fetch.from);
+                rate.offsets_read[step_of(event.at)] += fetch.to.abs_diff(fetch.from);
                 summary.reads_committed = fetch.reads_committed;
             }
             ClientAction::Commit(_) => summary.commits += 1,
@@ -111,7 +112,7 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
         }
     }
     let faults = journal.faults.iter().map(|fault| FaultSpan {
-        what: fault.what.clone(),
+        description: fault.what.clone(),
         brokers: fault.scope.brokers().to_vec(),
         from_ms: fault.from,
         to_ms: fault.to,

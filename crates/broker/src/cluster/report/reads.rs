@@ -240,14 +240,14 @@ pub(super) fn compare_keys(
     }
     let extra = outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
     let extra: Vec<_> = extra.collect();
-    if extra.len() as u64 > explained(FindingKind::Twice, output) {
+    if extra.len() as u64 > explained(FindingKind::Duplicated, output) {
         let (count, places) = (extra.len() as u64, to_places(&extra));
         let records = count_of(count, "record");
         let summary = format!(
             "{output} has {records} more than {input} has with the same keys: {}.",
             name_places(&places)
         );
-        let finding = Finding::new(FindingKind::Twice, client, count, summary).at(places);
+        let finding = Finding::new(FindingKind::Duplicated, client, count, summary).at(places);
         let cause = "The program probably read records again whose offsets it had not committed.";
         findings.push(
             finding

@@ -9,7 +9,7 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::derivation::derive_report;
 use super::facts::ReportInput;
 use super::logs::{BatchSummary, LogSummary, RecordDigest, TransactionSummary};
-use super::types::FindingKind::{LeftOpen, Lost, Missing, NotTested, Skipped, Stalled, Twice};
+use super::types::FindingKind::{Duplicated, LeftOpen, Lost, Missing, NotTested, Skipped, Stalled};
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
@@ -288,14 +288,22 @@ fn check_03_loss_names_offsets_cause_and_setting() {
 fn check_04_twice_needs_a_lost_response() {
     use ResponseStatus::{Acknowledged, Failed, Lost, Pending};
     check(&[
-        ("retry", |h| h.write("ab", 1, false).write("ab", 1, true), &[(Twice, 2)]),
+        ("retry", |h| h.write("ab", 1, false).write("ab", 1, true), &[(Duplicated, 2)]),
         (
             "other batches",
             |h| h.write("ab", 1, false).write("a", 1, false).write("bca", 1, true),
-            &[(Twice, 3)],
+            &[(Duplicated, 3)],
         ),
-        ("after an error", |h| h.write_equal(1, Failed, -1).write_equal(1, Acknowledged, -1), &[(Twice, 1)]),
-        ("new producer id", |h| h.write_equal(1, Lost, 7).write_equal(2, Acknowledged, 8), &[(Twice, 1)]),
+        (
+            "after an error",
+            |h| h.write_equal(1, Failed, -1).write_equal(1, Acknowledged, -1),
+            &[(Duplicated, 1)],
+        ),
+        (
+            "new producer id",
+            |h| h.write_equal(1, Lost, 7).write_equal(2, Acknowledged, 8),
+            &[(Duplicated, 1)],
+        ),
         ("next sequence", |h| h.write_equal(1, Lost, 7).write_equal(2, Acknowledged, 7), &[]),
         ("response on its way", |h| h.write_equal(1, Pending, -1).write_equal(2, Acknowledged, -1), &[]),
         ("equal on one connection", |h| h.write_equal(1, Lost, -1).write_equal(1, Lost, -1), &[]),
@@ -355,11 +363,11 @@ fn check_06_keys_are_compared_in_committed_records() {
             |h| h.expect_keys().feed("a").begin(IN, "b").marker(IN, false).write("a", -1, true),
             &[],
         ),
-        ("more often", |h| h.expect_keys().feed("ab").write("aba", -1, true), &[(Twice, 1)]),
+        ("more often", |h| h.expect_keys().feed("ab").write("aba", -1, true), &[(Duplicated, 1)]),
         (
             "a retry counts once",
             |h| h.expect_keys().feed("a").write("a", 1, false).write("a", 1, true),
-            &[(Twice, 1)],
+            &[(Duplicated, 1)],
         ),
         (
             "aborted and repeated",
@@ -538,6 +546,6 @@ fn played(not_tested: Option<&str>) -> PlayedScenario {
         to_ms: 0,
         program_started_ms: None,
         not_tested,
-        stuck: None,
+        stalled_client: None,
     }
 }

@@ -84,7 +84,7 @@ pub enum FindingKind {
     /// Keys of an input never reached the output.
     Missing,
     /// Records were written again after a lost response, or keys are more often in the output than in the input.
-    Twice,
+    Duplicated,
     /// A client did not work although the cluster could serve it.
     Stalled,
     /// A transaction blocked readers, or a member ended without leaving.
@@ -116,9 +116,9 @@ pub struct ClientSummary {
     /// Its name.
     pub name: ClientName,
     /// The records that were appended for it.
-    pub written: u64,
+    pub records_written: u64,
     /// The offsets that were sent to it, including markers.
-    pub read: u64,
+    pub offsets_read: u64,
     /// The offsets that it committed.
     pub commits: u64,
     /// The acks of its last write: 0, 1, or −1 for all.
@@ -150,7 +150,7 @@ pub struct Timeline {
 #[non_exhaustive]
 pub struct FaultSpan {
     /// Its description.
-    pub what: String,
+    pub description: String,
     /// Its brokers. Empty if it is not about certain brokers.
     pub brokers: Vec<i32>,
     /// When it began.
@@ -180,9 +180,9 @@ pub struct ClientRate {
     /// The client.
     pub client: ClientName,
     /// The records that were appended for it.
-    pub written: Vec<u64>,
+    pub records_written: Vec<u64>,
     /// The offsets that were sent to it.
-    pub read: Vec<u64>,
+    pub offsets_read: Vec<u64>,
 }
 
 impl Report {

@@ -122,7 +122,7 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
     let findings = repeated.into_iter().map(|((client, is_idempotent), places)| {
         let (name, count, places) = (facts.name(client), places.len() as u64, join_places(places));
         let summary = format!("{name} wrote {} twice: {}.", count_of(count, "record"), name_places(&places));
-        let finding = Finding::new(FindingKind::Twice, Some(name), count, summary).at(places);
+        let finding = Finding::new(FindingKind::Duplicated, Some(name), count, summary).at(places);
         let finding = finding.failing(facts.expected.is_exactly_once);
         if is_idempotent {
             finding.because("It got no acknowledgement, and sent them again with another producer id, epoch or sequence number.")

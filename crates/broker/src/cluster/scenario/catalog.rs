@@ -133,5 +133,5 @@ pub struct PlayedScenario {
     /// The reason, if it met no traffic that it could hurt.
     pub not_tested: Option<String>,
     /// A client that did not work again, with the milliseconds that the scenario waited for it.
-    pub stuck: Option<(ClientName, u64)>,
+    pub stalled_client: Option<(ClientName, u64)>,
 }

@@ -149,7 +149,7 @@ impl<'a> Play<'a> {
             to_ms: runner.now(),
             program_started_ms: runner.program_started_at,
             not_tested: None,
-            stuck: None,
+            stalled_client: None,
         };
         let mut error = None;
         match ended.and(restored.map_err(EarlyEnd::Failed)) {
@@ -160,7 +160,7 @@ impl<'a> Play<'a> {
                     "{client} to work again after {scenario}: it has neither resumed its work nor closed its connections"
                 );
                 error = Some(ClusterError::TimedOut { what, waited: timeout });
-                played.stuck = Some((client, to_millis(timeout)));
+                played.stalled_client = Some((client, to_millis(timeout)));
             }
             Err(EarlyEnd::Failed(cause)) => {
                 played.not_tested = Some(format!("the cluster failed: {cause}"));

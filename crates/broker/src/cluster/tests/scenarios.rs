@@ -83,7 +83,7 @@ async fn check_01_lost_acknowledgements_double_records_on_one_broker() {
     let cluster = start(1).await;
     let acknowledged = play(&cluster, Scenario::LostAcknowledgements, 1).await;
     let doubled = cluster.records("t").await.unwrap().len() - acknowledged.len();
-    assert_eq!((doubled, counted(&cluster, FindingKind::Twice).await), (3, 3));
+    assert_eq!((doubled, counted(&cluster, FindingKind::Duplicated).await), (3, 3));
     cluster.report().await.unwrap().assert_clean();
     assert_eq!(cluster.report().exactly_once().await.unwrap().verdict, Verdict::Failed);
 }

@@ -22,8 +22,8 @@ public record Report(
   /**
    * One finding. Its cause and its advice can be null.
    *
-   * @param kind {@code lost}, {@code skipped}, {@code missing}, {@code twice}, {@code stalled},
-   *     {@code left-open} or {@code not-tested}
+   * @param kind {@code lost}, {@code skipped}, {@code missing}, {@code duplicated}, {@code
+   *     stalled}, {@code left-open} or {@code not-tested}
    * @param count records or keys, but milliseconds for a stall and for what was left open
    */
   public record Finding(
