@@ -172,14 +172,14 @@ pub enum Command {
         topic: Option<String>,
         /// Only this fraction of the requests, such as 0.25
         #[arg(long)]
-        share: Option<f64>,
+        fraction: Option<f64>,
         /// Only the first N requests
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         times: Option<u64>,
         /// Also intercept requests between brokers, such as the fetches of followers
         #[arg(long)]
         #[serde(default)]
-        with_brokers: bool,
+        include_inter_broker: bool,
     },
     /// Simulate the crash of a client: no broker handles its requests
     CutClient {

@@ -66,7 +66,7 @@ interface GroupDetail extends Group {
 interface FaultCommand {
   command: string; broker?: number | null; a?: number; b?: number; one_way?: boolean; ms?: number; bytes_per_second?: number;
   api?: string; action?: string; client_id?: string | null; times?: number | null; for_ms?: number | null;
-  topic?: string | null; share?: number | null; with_brokers?: boolean; scenario?: string; seed?: number | null; hold_ms?: number | null;
+  topic?: string | null; fraction?: number | null; include_inter_broker?: boolean; scenario?: string; seed?: number | null; hold_ms?: number | null;
 }
 interface Fault extends FaultCommand { fault: number; began_at: number; ended_at: number | null }
 interface Effect { role: 'leader' | 'follower' | 'none'; longest_wait_ms: number; failed: number; moved_at: number | null }

@@ -39,12 +39,12 @@ export interface InterceptOptions {
   clientId?: string;
   broker?: number;
   topic?: string;
-  /** Only this share of the requests, between 0 and 1. */
-  share?: number;
+  /** Only this fraction of the requests, between 0 and 1. */
+  fraction?: number;
   /** Only the first requests. */
   times?: number;
   /** Also the requests between brokers. */
-  withBrokers?: boolean;
+  includeInterBroker?: boolean;
 }
 
 export type InterceptAction =

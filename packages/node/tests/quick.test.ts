@@ -72,9 +72,18 @@ test("each fault reaches the cluster", async ({ kafka }) => {
   await check(kafka.slowDisk(2, 10), "slow-disk", { broker: 2, ms: 10 });
   await check(kafka.clockSkew(2, -1000), "clock-skew", { broker: 2, ms: -1000 });
   await check(kafka.cutClient("c"), "cut-client", { client_id: "c" });
-  const selection = { broker: 2, topic: "orders", share: 0.5, times: 3 };
-  const intercept = kafka.intercept("Produce", "disconnect", { ...selection, clientId: "c", withBrokers: true });
-  await check(intercept, "intercept", { ...selection, action: "disconnect", client_id: "c", with_brokers: true });
+  const selection = { broker: 2, topic: "orders", fraction: 0.5, times: 3 };
+  const intercept = kafka.intercept("Produce", "disconnect", {
+    ...selection,
+    clientId: "c",
+    includeInterBroker: true,
+  });
+  await check(intercept, "intercept", {
+    ...selection,
+    action: "disconnect",
+    client_id: "c",
+    include_inter_broker: true,
+  });
   await check(kafka.stopBroker(2), "stop");
   await check(kafka.pause(2), "pause");
   await check(kafka.blackHole(2), "black-hole");

@@ -384,17 +384,18 @@ class KafkaCluster:
         client_id: str | None = None,
         broker: int | None = None,
         topic: str | None = None,
-        share: float | None = None,
+        fraction: float | None = None,
         times: int | None = None,
-        with_brokers: bool = False,
+        include_inter_broker: bool = False,
     ) -> Fault:
         """Changes the result of the selected requests of an API, such as `Produce`.
 
         `action` is `error=NAME`, `delay=MS`, `lose-request`, `lose-response`, `disconnect` or
-        `disconnect-after-handling`. `share` is between 0 and 1. `with_brokers` also selects requests between brokers.
+        `disconnect-after-handling`. `fraction` is between 0 and 1. `include_inter_broker` also selects requests between
+        brokers.
         """
-        selection = {"client_id": client_id, "broker": broker, "topic": topic, "share": share, "times": times}
-        return self._fault("intercept", api=api, action=action, **selection, with_brokers=with_brokers)
+        selection = {"client_id": client_id, "broker": broker, "topic": topic, "fraction": fraction, "times": times}
+        return self._fault("intercept", api=api, action=action, **selection, include_inter_broker=include_inter_broker)
 
     def restart(self, broker: int) -> None:
         """Starts a killed or stopped broker, with its data and its port."""

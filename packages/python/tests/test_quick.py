@@ -73,7 +73,14 @@ def test_records_keep_all_their_parts(kafka_factory: Callable[..., KafkaCluster]
 
 
 def test_each_fault_reaches_the_cluster(kafka: KafkaCluster) -> None:
-    selection = {"client_id": "c", "broker": 2, "topic": "orders", "share": 0.5, "times": 3, "with_brokers": True}
+    selection = {
+        "client_id": "c",
+        "broker": 2,
+        "topic": "orders",
+        "fraction": 0.5,
+        "times": 3,
+        "include_inter_broker": True,
+    }
     cases: list[Any] = [
         ("partition", (2, 3), {"one_way": True}, {"command": "partition", "a": 2, "b": 3, "one_way": True}),
         ("partition_clients", (2,), {}, {"command": "partition-clients", "broker": 2}),

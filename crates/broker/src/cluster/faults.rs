@@ -146,7 +146,7 @@ impl EmbeddedCluster {
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`]; [`ClusterError::Cluster`] if the brokers do not support the API, the action is for another API, or
-    /// `intercept` is limited to 0 requests, to an invalid share, or to a topic that the API cannot select.
+    /// `intercept` is limited to 0 requests, to an invalid fraction, or to a topic that the API cannot select.
     pub fn intercept(
         &self,
         intercept: Intercept,

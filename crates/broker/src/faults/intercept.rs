@@ -55,7 +55,7 @@ pub struct Intercept {
     client_id: Option<String>,
     includes_brokers: bool,
     topic: Option<String>,
-    share: f64,
+    fraction: f64,
     broker: Option<i32>,
     times: Option<u64>,
 }
@@ -73,7 +73,7 @@ impl Intercept {
             client_id: None,
             includes_brokers: false,
             topic: None,
-            share: 1.0,
+            fraction: 1.0,
             broker: None,
             times: None,
         }
@@ -86,7 +86,7 @@ impl Intercept {
     }
 
     /// Includes the requests of other brokers, such as the fetches of followers.
-    pub fn with_brokers(mut self) -> Self {
+    pub fn include_inter_broker(mut self) -> Self {
         self.includes_brokers = true;
         self
     }
@@ -101,8 +101,8 @@ impl Intercept {
     }
 
     /// Selects only a fraction of the requests, above 0 and up to 1. They are spread evenly: 0.25 selects every fourth request.
-    pub fn share(mut self, share: f64) -> Self {
-        self.share = share;
+    pub fn fraction(mut self, fraction: f64) -> Self {
+        self.fraction = fraction;
         self
     }
 
@@ -133,7 +133,7 @@ impl Intercept {
             self.client_id.as_ref().map(|id| format!(" of {id}")),
             self.topic.as_ref().map(|topic| format!(" for {topic}")),
             self.broker.map(|id| format!(" on broker {id}")),
-            (self.share < 1.0).then(|| format!(", a share of {}", self.share)),
+            (self.fraction < 1.0).then(|| format!(", a fraction of {}", self.fraction)),
             self.times.map(|times| format!(", the first {times}")),
             Some(format!(": {:?}", action.0)),
         ];
@@ -273,8 +273,8 @@ pub(crate) enum InvalidIntercept {
     OtherApi { action: &'static str, api: &'static str },
     #[error("an intercept of the first 0 requests has no effect: use 1 or more")]
     NoTimes,
-    #[error("invalid share {0} of the requests: use more than 0, up to 1")]
-    Share(f64),
+    #[error("invalid fraction {0} of the requests: use more than 0, up to 1")]
+    Fraction(f64),
 }
 
 /// The intercepts of a cluster.
@@ -293,7 +293,7 @@ struct ActiveIntercept {
     action: Action,
     /// Closed when the intercept ends.
     ended: watch::Sender<()>,
-    /// The number of requests that matched, including those outside of the share.
+    /// The number of requests that matched, including those outside of the fraction.
     matched: u32,
     hits: Arc<AtomicU64>,
 }
@@ -304,7 +304,7 @@ impl ActiveIntercept {
         if !self.intercept.matches(request) {
             return false;
         }
-        let due = |matched: u32| (f64::from(matched) * self.intercept.share).floor();
+        let due = |matched: u32| (f64::from(matched) * self.intercept.fraction).floor();
         self.matched = self.matched.checked_add(1).unwrap_or(1);
         if due(self.matched) <= due(self.matched - 1) {
             return false;
@@ -341,8 +341,8 @@ impl Intercepts {
         if intercept.times == Some(0) {
             return Err(InvalidIntercept::NoTimes);
         }
-        if !(intercept.share > 0.0 && intercept.share <= 1.0) {
-            return Err(InvalidIntercept::Share(intercept.share));
+        if !(intercept.fraction > 0.0 && intercept.fraction <= 1.0) {
+            return Err(InvalidIntercept::Fraction(intercept.fraction));
         }
         let what = match (intercept.api, &intercept.client_id) {
             (Some(api), _) => format!("intercepts {}: {:?}", api.name(), action.0),

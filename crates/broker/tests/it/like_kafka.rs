@@ -79,7 +79,7 @@ async fn like_kafka_02_commit_for_a_deleted_topic_fails_on_a_broker_with_old_met
     client.coordinator("g").await;
     assert_eq!(commit(&mut client, 0, -1).await, ErrorCode::NONE);
 
-    let updates = Intercept::on(ApiKey::UpdateMetadata).with_brokers();
+    let updates = Intercept::on(ApiKey::UpdateMetadata).include_inter_broker();
     let _delayed = cluster.intercept(updates, InterceptAction::delay(SOON)).unwrap();
     client
         .call(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1, ..Default::default() })

@@ -259,7 +259,8 @@ async fn transactions_40_unreachable_coordinator_is_retriable() {
         .find(|number| cluster.leader("t", *number) != cluster.leader(COORDINATOR.0, COORDINATOR.1))
         .unwrap();
     let refuse = InterceptAction::error(ErrorCode::NOT_COORDINATOR);
-    let fault = cluster.intercept(Intercept::on(ApiKey::AddPartitionsToTxn).with_brokers(), refuse).unwrap();
+    let fault =
+        cluster.intercept(Intercept::on(ApiKey::AddPartitionsToTxn).include_inter_broker(), refuse).unwrap();
     let response = producer.connect(("t", remote)).await.call(12, &producer.batch(remote, 0)).await;
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
     drop(fault);
@@ -292,7 +293,7 @@ async fn transactions_40_leader_waits_only_to_add_a_partition() {
         AddPartitionsToTxnResponse { results_by_transaction: vec![result], ..Default::default() }
     };
     for (version, expected) in [(11, ErrorCode::TRANSACTION_ABORTABLE), (12, ErrorCode::NONE)] {
-        let once = Intercept::on(ApiKey::AddPartitionsToTxn).with_brokers().times(1);
+        let once = Intercept::on(ApiKey::AddPartitionsToTxn).include_inter_broker().times(1);
         let _fault = cluster.intercept(once, InterceptAction::respond(busy)).unwrap();
         let response = producer.connect(("t", remote)).await.call(version, &producer.batch(remote, 0)).await;
         assert_eq!(response.responses[0].partition_responses[0].error_code, expected);

@@ -46,18 +46,18 @@ pub(super) async fn apply(
             ref client_id,
             broker,
             ref topic,
-            share,
+            fraction,
             times,
-            with_brokers,
+            include_inter_broker,
         } => {
             let mut intercept = Intercept::on(parse_api(api).map_err(ControlError::invalid)?);
             intercept = client_id.iter().fold(intercept, Intercept::client_id);
             intercept = broker.into_iter().fold(intercept, Intercept::broker);
             intercept = topic.iter().fold(intercept, Intercept::topic);
-            intercept = share.into_iter().fold(intercept, Intercept::share);
+            intercept = fraction.into_iter().fold(intercept, Intercept::fraction);
             intercept = times.into_iter().fold(intercept, Intercept::times);
-            if with_brokers {
-                intercept = intercept.with_brokers();
+            if include_inter_broker {
+                intercept = intercept.include_inter_broker();
             }
             let action = NamedAction::parse(action).map_err(ControlError::invalid)?;
             cluster.intercept(intercept, intercept_action(action)).map(Some)

@@ -50,7 +50,7 @@ export const faultLabel = (fault) => (fault.scenario ? subject(fault) : `${subje
 export function faultCommand(fault, options = about.fault_options ?? []) {
   const { command, broker, a, b, one_way, ms, bytes_per_second, api, action, client_id, times, scenario, topic, for_ms } = fault;
   const option = (name, value) => value != null && [name, value];
-  const filters = [option('--broker', broker), option('--client-id', client_id), option('--share', fault.share), option('--times', times), fault.with_brokers && '--with-brokers'];
+  const filters = [option('--broker', broker), option('--client-id', client_id), option('--fraction', fault.fraction), option('--times', times), fault.include_inter_broker && '--include-inter-broker'];
   const words = api ? [api, action, ...filters] : [scenario, client_id, broker, a, b, ms, bytes_per_second, one_way && '--one-way'];
   const further = [option('--topic', topic), option('--seed', fault.seed), option('--hold', fault.hold_ms), option('--for', for_ms && !scenario ? `${for_ms}ms` : null)];
   return milena(['cluster', command, ...words, ...further], options);

@@ -172,14 +172,14 @@ async fn check_12_intercept_selects_a_topic_and_a_share() {
     let cluster = start(1).await;
     cluster.create_topic("other", 1, 1).await.unwrap();
     let refuse = || InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
-    let fault = cluster.intercept(Intercept::on(ApiKey::Produce).topic("t").share(0.5), refuse()).unwrap();
+    let fault = cluster.intercept(Intercept::on(ApiKey::Produce).topic("t").fraction(0.5), refuse()).unwrap();
     let mut results = Vec::new();
     for topic in ["t", "other", "other", "t", "t", "t"] {
         results.push(send(&cluster, topic, "a", 1).await);
     }
     assert_eq!((&results[..], fault.hits()), (&[true, true, true, false, true, false][..], Some(2)));
     for invalid in
-        [Intercept::on(ApiKey::Heartbeat).topic("t"), Intercept::on(ApiKey::Produce).share(f64::NAN)]
+        [Intercept::on(ApiKey::Heartbeat).topic("t"), Intercept::on(ApiKey::Produce).fraction(f64::NAN)]
     {
         cluster.intercept(invalid, refuse()).unwrap_err();
     }

@@ -17,7 +17,7 @@ const SILENCE: Duration = Duration::from_millis(200);
 
 fn stop_replication(queue: &Queue) -> FaultGuard {
     let delay = InterceptAction::delay(Duration::from_secs(3_600));
-    queue.cluster.intercept(Intercept::on(ApiKey::Fetch).with_brokers(), delay).unwrap()
+    queue.cluster.intercept(Intercept::on(ApiKey::Fetch).include_inter_broker(), delay).unwrap()
 }
 
 #[tokio::test]

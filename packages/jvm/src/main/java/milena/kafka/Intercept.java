@@ -30,9 +30,9 @@ public final class Intercept {
     return with("topic", topic);
   }
 
-  /** Only this share of the requests, between 0 and 1. */
-  public Intercept share(double share) {
-    return with("share", share);
+  /** Only this fraction of the requests, between 0 and 1. */
+  public Intercept fraction(double fraction) {
+    return with("fraction", fraction);
   }
 
   /** Only the first requests. */
@@ -41,8 +41,8 @@ public final class Intercept {
   }
 
   /** Also the requests between brokers. */
-  public Intercept withBrokers() {
-    return with("with_brokers", true);
+  public Intercept includeInterBroker() {
+    return with("include_inter_broker", true);
   }
 
   private Intercept with(String name, Object value) {

@@ -143,13 +143,13 @@ class QuickTest {
             .clientId("c")
             .broker(2)
             .topic("orders")
-            .share(0.5)
+            .fraction(0.5)
             .times(3)
-            .withBrokers();
+            .includeInterBroker();
     check(
         kafka,
         kafka.intercept(some, "disconnect"),
-        "client_id=c broker=2 topic=orders share=0.5 times=3 with_brokers=true");
+        "client_id=c broker=2 topic=orders fraction=0.5 times=3 include_inter_broker=true");
     check(kafka, kafka.stopBroker(2), "command=stop broker=2");
     check(kafka, kafka.pause(2), "command=pause broker=2");
     check(kafka, kafka.blackHole(2), "command=black-hole broker=2");
