@@ -173,7 +173,7 @@ fn brokers(brokers: &[ReportedBroker]) -> String {
         ("ADDRESS", Align::Left),
         ("STATE", Align::Left),
         ("ROLE", Align::Left),
-        ("LEADS", Align::Right),
+        ("LEADERS", Align::Right),
         ("FAULTS", Align::Left),
     ];
     let rows = brokers.iter().map(|broker| {
@@ -183,7 +183,7 @@ fn brokers(brokers: &[ReportedBroker]) -> String {
             broker.address.clone(),
             format!("{}{}", broker.state, if broker.failed_disk { ", disk failed" } else { "" }),
             role.to_owned(),
-            broker.leads.to_string(),
+            broker.leader_count.to_string(),
             broker.faults.join(", "),
         ]
     });

@@ -179,7 +179,7 @@ pub struct ReportedBroker {
     /// Whether it is the controller.
     pub controller: bool,
     /// The number of partitions that it leads.
-    pub leads: usize,
+    pub leader_count: usize,
     /// Whether its disk is full or has failed.
     pub failed_disk: bool,
     /// Whether it is in a black hole, even if a scenario has put it there.

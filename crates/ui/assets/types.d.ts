@@ -70,7 +70,7 @@ interface FaultCommand {
 }
 interface Fault extends FaultCommand { fault: number; began_at: number; ended_at: number | null }
 interface Effect { role: 'leader' | 'follower' | 'none'; longest_wait_ms: number; failed: number; moved_at: number | null }
-interface EmbeddedBroker { broker: number; address: string; state: string; controller: boolean; leads: number; failed_disk: boolean; black_hole: boolean; faults: string[] }
+interface EmbeddedBroker { broker: number; address: string; state: string; controller: boolean; leader_count: number; failed_disk: boolean; black_hole: boolean; faults: string[] }
 type Change = { at: number; partition: number } & ({ kind: 'leaders'; old: number | null; new: number | null } | { kind: 'isr'; old: number[]; new: number[] });
 interface FaultState {
   brokers: EmbeddedBroker[]; faults: Fault[]; effects: Record<number, Effect[]>; bands: { at: number; leader: number | null }[][];

@@ -21,7 +21,7 @@ pub struct BrokerStatus {
     /// Whether it is the controller. A killed controller counts until its session times out.
     pub is_controller: bool,
     /// Number of partitions that it leads, according to the controller.
-    pub leads: usize,
+    pub leader_count: usize,
     /// Whether its partitions are offline because its disk is full or broken.
     pub has_failed_disk: bool,
     /// Whether it is in a [`black_hole`](EmbeddedCluster::black_hole).
@@ -79,7 +79,7 @@ impl EmbeddedCluster {
                 Some(_) => BrokerState::Running,
             },
             is_controller: controller == Some(*id),
-            leads: leaders().filter(|partition| partition.leader == *id).count(),
+            leader_count: leaders().filter(|partition| partition.leader == *id).count(),
             has_failed_disk: brokers
                 .get(id)
                 .is_some_and(|broker| broker.context().replica_manager.is_offline()),

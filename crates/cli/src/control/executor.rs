@@ -393,7 +393,7 @@ fn brokers(cluster: &EmbeddedCluster) -> Vec<ReportedBroker> {
         address: broker.bootstrap,
         state: broker.state.to_string(),
         controller: broker.is_controller,
-        leads: broker.leads,
+        leader_count: broker.leader_count,
         failed_disk: broker.has_failed_disk,
         black_hole: broker.is_in_black_hole,
         faults: broker.faults,

@@ -49,7 +49,7 @@ fn killed_leader_restarts_without_lost_records() {
 
     let brokers = status(&sandbox);
     let dead = brokers.iter().find(|broker| broker["broker"] == killed).unwrap();
-    assert_eq!((&dead["state"], &dead["leads"]), (&Value::from("down"), &Value::from(0)));
+    assert_eq!((&dead["state"], &dead["leader_count"]), (&Value::from("down"), &Value::from(0)));
     assert_eq!(connect(dead).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     sandbox.run_with(&["produce", "-t", "t"], "without it\n").ok();
     sandbox.ok(&["cluster", "restart", &id]);

@@ -83,7 +83,7 @@ function withoutState(message) {
 }
 
 /** @param {{ broker: EmbeddedBroker, faults: Fault[], send(command: FaultCommand): void, onHeal(): void, onMore(): void }} props */
-function BrokerRow({ broker: { broker: id, address, state, controller, leads, failed_disk, faults: described }, faults, send, onHeal, onMore }) {
+function BrokerRow({ broker: { broker: id, address, state, controller, leader_count, failed_disk, faults: described }, faults, send, onHeal, onMore }) {
   const own = faults.filter((fault) => !fault.ended_at && [fault.broker, fault.a, fault.b].includes(id));
   const remedy = { down: 'Restart', paused: 'Resume' }[state] ?? 'Heal';
   // The faults of a scenario show only in the state of the broker.
@@ -100,7 +100,7 @@ function BrokerRow({ broker: { broker: id, address, state, controller, leads, fa
         ${states.map((text) => html`<span class="tag bad">${text}</span>`)}
         ${own.length ? html`<span class="muted">${span(now() - own[0].began_at)}</span>` : failed_disk ? html`<span class="tag bad">disk offline</span>` : !states.length && html`<span class="ok">serves</span>`}
       </td>
-      <td class="num wide-only">${int(state === 'down' ? null : leads)}</td>
+      <td class="num wide-only">${int(state === 'down' ? null : leader_count)}</td>
       <td>
         <span class="segments" role="group" aria-label="Broker ${id}">
           ${own.length

@@ -96,7 +96,7 @@ async fn security_57_clients_use_the_listener_between_brokers() {
             .await
             .unwrap();
         cluster.create_topic_with("t", 1, 2, &[("min.insync.replicas", "2")]).await.unwrap();
-        let leader = cluster.status().into_iter().find(|broker| broker.leads == 1).unwrap().bootstrap;
+        let leader = cluster.status().into_iter().find(|broker| broker.leader_count == 1).unwrap().bootstrap;
         for (user, password) in [("ada", "right"), ("b", "secret")] {
             let mut client = Client::connect(leader.parse().unwrap()).await;
             assert_eq!(client.plain(user, password).await, ErrorCode::NONE);
