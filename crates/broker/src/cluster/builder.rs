@@ -271,7 +271,7 @@ impl EmbeddedClusterBuilder {
 
     /// Returns the session timeout, which can also be given as a broker setting, as in Kafka.
     fn session_timeout_of(&self, config: &BrokerConfig) -> Result<Duration, BrokerError> {
-        let set = config.stored.get("broker.session.timeout.ms");
+        let set = config.stored_settings.get("broker.session.timeout.ms");
         let timeout =
             set.map_or(self.session_timeout, |millis| Duration::from_millis(millis.parse().unwrap_or(0)));
         if timeout.is_zero() {

@@ -60,7 +60,7 @@ settings! {
         /// 127.0.0.1. It is not the setting `inter.broker.listener.name`, whose listener serves clients, as in Kafka.
         pub inter_broker_listener_name: Option<String> = None,
         /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
-        pub stored: BTreeMap<String, String> = BTreeMap::new(),
+        pub stored_settings: BTreeMap<String, String> = BTreeMap::new(),
         /// The settings that have no effect here, which the broker lists in a warning at startup. Clear this if you report them yourself.
         pub ignored_settings: BTreeSet<String> = BTreeSet::new(),
         /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).

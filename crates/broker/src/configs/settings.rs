@@ -171,7 +171,7 @@ impl BrokerConfig {
         if let Some(checked) = SettingScope::Broker.check(of_login.unwrap_or(name), value) {
             checked.map_err(BrokerError::InvalidConfig)?;
             let value = if is_secret_setting(name) { "" } else { value.trim() };
-            self.stored.insert(name.to_owned(), value.to_owned());
+            self.stored_settings.insert(name.to_owned(), value.to_owned());
             // This setting is not reported as ignored, because it does have an effect: these listeners stay closed.
             if name != "controller.listener.names" {
                 self.ignored_settings.insert(name.to_owned());
@@ -207,7 +207,7 @@ impl BrokerConfig {
     /// Returns the value of a setting that is not one of a listener.
     pub(crate) fn get(&self, name: &str) -> Option<String> {
         let own = self.describe(name).map(|(_, value)| value.text);
-        own.or_else(|| self.stored.get(name).cloned())
+        own.or_else(|| self.stored_settings.get(name).cloned())
             .or_else(|| Some(SettingScope::Broker.stored_setting(name)?.default.to_owned()))
     }
 
@@ -231,7 +231,7 @@ impl BrokerConfig {
             self.explicit_settings.contains(name) || optional.iter().all(|row| row.name != *name)
         };
         let names = Self::all_rows().into_iter().map(|row| row.broker_name).filter(is_listed);
-        names.chain(self.stored.keys().map(String::as_str)).collect()
+        names.chain(self.stored_settings.keys().map(String::as_str)).collect()
     }
 
     /// Returns this configuration, overridden by dynamic settings.
