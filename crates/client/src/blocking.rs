@@ -279,7 +279,8 @@ impl GroupConsumer {
 }
 
 impl From<crate::GroupConsumer> for GroupConsumer {
-    fn from(consumer: crate::GroupConsumer) -> Self {
+    fn from(mut consumer: crate::GroupConsumer) -> Self {
+        consumer.run_callbacks_on_calling_thread();
         Self(consumer)
     }
 }

@@ -334,6 +334,11 @@ impl GroupConsumer {
         Partitions::new(self)
     }
 
+    /// Keeps rebalance callbacks out of tokio's tasks, for a consumer whose calls block their thread.
+    pub(crate) fn run_callbacks_on_calling_thread(&mut self) {
+        self.callbacks.run_on_calling_thread();
+    }
+
     /// Returns a handle that can commit, pause, seek and close from other tasks.
     pub fn control(&self) -> GroupControl {
         self.control.clone()

@@ -3,14 +3,15 @@
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::group::RebalanceEvent;
 use milena_core::metrics::SensorId;
 use milena_core::time::Instant;
-use tokio::runtime::Handle;
+use tokio::runtime::{self, Handle};
 use tokio::task::JoinHandle;
+use tracing::Instrument;
 
 use super::GroupControl;
 use crate::error::{Error, Result};
@@ -19,8 +20,9 @@ use crate::machine::Machine;
 /// Callbacks for a rebalance (Kafka: `ConsumerRebalanceListener`). [`poll`](super::GroupConsumer::poll) runs
 /// them, one at a time.
 ///
-/// If the future of `poll` is dropped while a method runs, the method continues in a task of the tokio runtime, and the next `poll`
-/// waits for it. Without a runtime, the next `poll` continues it. A method that takes max.poll.interval.ms ends the membership.
+/// A method that has to wait continues in a task of the tokio runtime. So it makes progress while your loop does other work, whether you
+/// drop a `poll` or stop awaiting a [stream](super::GroupConsumer::stream), and your loop may wait for a lock that it holds. The next poll
+/// waits for the method. Without a tokio runtime, only polls continue it. A method that takes max.poll.interval.ms ends the membership.
 ///
 /// An error does not stop the rebalance: `poll` returns the first one afterwards. With `group.protocol=consumer`, partitions
 /// whose `assigned` has failed are not read, and `assigned` is called for them again.
@@ -86,42 +88,67 @@ type CallbackOutcome = (RebalanceEvent, Result<()>);
 enum RunningCallback {
     /// The mutex is never locked. It makes the consumer `Sync`, so that its futures can move between threads.
     InPoll(Mutex<Pin<Box<dyn Future<Output = CallbackOutcome> + Send>>>),
-    InTask(JoinHandle<CallbackOutcome>),
+    InTask(JoinHandle<CallbackOutcome>, runtime::Id),
 }
 
-/// Waits for the running callback. Returns None if there is none, or if its runtime has ended: the event is then delivered again.
-struct CallbackWait<'a>(&'a mut Option<RunningCallback>, &'a Machine);
+/// Runs one callback at a time, independently of the poll that has started it (behaviour listener_01).
+///
+/// A callback moves to a task as soon as it has to wait. It would be too late to do that when the poll is dropped, because a program can
+/// also stop awaiting a poll without dropping it. A stream does so whenever another branch of a `select!` wins. If that branch needs a lock
+/// which the suspended callback holds, neither of them would ever continue.
+#[derive(Default)]
+struct CallbackRunner {
+    running: Option<RunningCallback>,
+    /// Whether the consumer's calls block their thread. They are never abandoned, and a task might need that very thread.
+    is_blocking: bool,
+    /// The runtime that has dropped a callback because it shut down. A thread may still be inside it, but it runs no more tasks.
+    ended_runtime: Option<runtime::Id>,
+}
 
-impl Future for CallbackWait<'_> {
-    type Output = Option<CallbackOutcome>;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let outcome = match &mut *self.0 {
+impl CallbackRunner {
+    /// Waits for the running callback. Returns None if there is none, or if its runtime has ended: the event is then delivered again.
+    fn poll_outcome(&mut self, machine: &Machine, cx: &mut Context<'_>) -> Poll<Option<CallbackOutcome>> {
+        match self.running.take() {
+            None => Poll::Ready(None),
             Some(RunningCallback::InPoll(callback)) => {
-                Ok(ready!(callback.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll(cx)))
+                let mut callback = callback.into_inner().unwrap_or_else(PoisonError::into_inner);
+                if let Poll::Ready(outcome) = callback.as_mut().poll(cx) {
+                    return Poll::Ready(Some(outcome));
+                }
+                let Some(runtime) = self.usable_runtime() else {
+                    self.running = Some(RunningCallback::InPoll(Mutex::new(callback)));
+                    return Poll::Pending;
+                };
+                let task = machine.spawn(&runtime, callback.in_current_span());
+                self.running = Some(RunningCallback::InTask(task, runtime.id()));
+                self.poll_outcome(machine, cx)
             }
-            Some(RunningCallback::InTask(task)) => ready!(Pin::new(task).poll(cx)),
-            None => return Poll::Ready(None),
-        };
-        *self.0 = None;
-        match outcome {
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            outcome => Poll::Ready(outcome.ok()),
+            Some(RunningCallback::InTask(mut task, runtime)) => match Pin::new(&mut task).poll(cx) {
+                Poll::Pending => {
+                    self.running = Some(RunningCallback::InTask(task, runtime));
+                    Poll::Pending
+                }
+                Poll::Ready(Ok(outcome)) => Poll::Ready(Some(outcome)),
+                Poll::Ready(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                Poll::Ready(Err(_)) => {
+                    self.ended_runtime = Some(runtime);
+                    Poll::Ready(None)
+                }
+            },
         }
+    }
+
+    fn usable_runtime(&self) -> Option<Handle> {
+        let runtime = Handle::try_current().ok()?;
+        (!self.is_blocking && self.ended_runtime != Some(runtime.id())).then_some(runtime)
     }
 }
 
-impl Drop for CallbackWait<'_> {
-    /// Lets the callback continue between polls. It may hold a lock that the program needs before its next poll.
+impl Drop for CallbackRunner {
     fn drop(&mut self) {
-        *self.0 = match (self.0.take(), Handle::try_current()) {
-            (Some(RunningCallback::InPoll(_)), _) if std::thread::panicking() => None,
-            (Some(RunningCallback::InPoll(callback)), Ok(runtime)) => {
-                let callback = callback.into_inner().unwrap_or_else(PoisonError::into_inner);
-                Some(RunningCallback::InTask(self.1.spawn(&runtime, callback)))
-            }
-            (running, _) => running,
-        };
+        if let Some(RunningCallback::InTask(task, _)) = &self.running {
+            task.abort();
+        }
     }
 }
 
@@ -158,22 +185,19 @@ async fn call(
 /// Runs the listener, and keeps its first error until the rebalance is over.
 pub(super) struct Callbacks {
     listener: Option<SharedListener>,
-    running: Option<RunningCallback>,
+    runner: CallbackRunner,
     /// The error, and the time until which it waits for the end of the rebalance.
     error: Option<(Error, Instant)>,
 }
 
-impl Drop for Callbacks {
-    fn drop(&mut self) {
-        if let Some(RunningCallback::InTask(task)) = &self.running {
-            task.abort();
-        }
-    }
-}
-
 impl Callbacks {
     pub(super) fn new(listener: Option<Box<dyn AnyListener>>) -> Self {
-        Self { listener: listener.map(|listener| Arc::new(listener.into())), running: None, error: None }
+        let listener = listener.map(|listener| Arc::new(listener.into()));
+        Self { listener, runner: CallbackRunner::default(), error: None }
+    }
+
+    pub(super) fn run_on_calling_thread(&mut self) {
+        self.runner.is_blocking = true;
     }
 
     pub(super) fn has_listener(&self) -> bool {
@@ -183,18 +207,14 @@ impl Callbacks {
     /// Runs the listener for an event, and then lets the rebalance continue.
     pub(super) async fn run(&mut self, control: &GroupControl, event: &RebalanceEvent) {
         let callback = call(self.listener.clone(), control.clone(), event.clone());
-        self.running = Some(RunningCallback::InPoll(Mutex::new(Box::pin(callback))));
+        self.runner.running = Some(RunningCallback::InPoll(Mutex::new(Box::pin(callback))));
         self.finish(control).await;
     }
 
     /// Waits for the running callback, which may have been started by a dropped poll.
     async fn finish(&mut self, control: &GroupControl) {
-        if self.running.is_none() {
-            return;
-        }
-        let Some((event, outcome)) = CallbackWait(&mut self.running, &control.clock.machine).await else {
-            return;
-        };
+        let finished = poll_fn(|cx| self.runner.poll_outcome(&control.clock.machine, cx)).await;
+        let Some((event, outcome)) = finished else { return };
         control.handle.complete_rebalance_event(&event, outcome.is_ok());
         if let Err(error) = outcome {
             self.error
