@@ -266,12 +266,13 @@ impl<'a> Transaction<'a> {
     /// transactions.
     ///
     /// # Errors
-    /// [`ErrorKind::Aborted`] if the consumer uses auto-commit or [partition readers](crate::GroupConsumer::into_partitions), or has
-    /// lost partitions whose records are not committed. Otherwise like [`commit`](Self::commit).
+    /// [`ErrorKind::Aborted`] if the consumer uses auto-commit or [partition readers](crate::GroupConsumer::into_partitions), has
+    /// lost partitions whose records are not committed, or if the offsets would overtake a
+    /// [rebalance callback](crate::consumer::RebalanceListener#commits). Otherwise like [`commit`](Self::commit).
     pub async fn send_offsets(&mut self, consumer: &impl AsRef<GroupControl>) -> Result<()> {
         self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnSendOffsetsTime);
-        match consumer.as_ref().handle.transaction_offsets() {
+        match consumer.as_ref().committing_handle().transaction_offsets() {
             Ok(offsets) => Ok(self.handle.send_offsets(offsets).instrument(self.span.clone()).await?),
             Err(failure) => {
                 self.handle.fail(failure);

@@ -98,6 +98,15 @@ pub(crate) fn commit_not_owned(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::CommitFailed, text).at(partition)
 }
 
+/// The commit could cover records that a rebalance callback is still working on.
+pub(crate) fn commit_during_callback() -> Error {
+    Error::new(
+        ErrorKind::RebalanceInProgress,
+        "the offsets were not committed, because a callback of the rebalance listener has not finished: poll, and commit again. To \
+         commit on behalf of the callback from another task, use a clone of the control that the callback has received",
+    )
+}
+
 /// The call is not allowed in the consumer's `Handling` mode, which determines when a record counts as handled.
 pub(crate) fn wrong_handling(call: &str, handling: Handling) -> Error {
     let reason = match handling {

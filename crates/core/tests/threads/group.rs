@@ -203,19 +203,19 @@ impl Application {
     }
 
     fn run_callback(&self, event: &RebalanceEvent) {
-        self.handle.begin_callback(now());
+        let own_handle = self.handle.begin_callback(now());
         match event {
             RebalanceEvent::Assigned(partitions) => self.set_owned(partitions, true),
             RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions) => {
                 if self.style == Style::Stored {
                     // The member must not release the partitions before this commit has ended.
-                    drop(self.handle.commit(CommitScope::All, CommitMode::Sync, now()));
+                    drop(own_handle.commit(CommitScope::All, CommitMode::Sync, now()));
                 }
                 self.set_owned(partitions, false);
             }
         }
         pause();
-        self.handle.end_callback();
+        self.handle.end_callback(Ok(()));
         self.handle.complete_rebalance_event(event, true);
     }
 

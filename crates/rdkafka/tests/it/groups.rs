@@ -385,6 +385,33 @@ fn rdkafka_20_partition_queue_stops_before_the_revoke_hook() {
     });
 }
 
+/// Lets another thread commit in the middle of a revocation.
+#[derive(Default)]
+struct DelegatingHook(AtomicBool);
+
+impl ClientContext for DelegatingHook {}
+
+impl ConsumerContext for DelegatingHook {
+    fn pre_rebalance(&self, consumer: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
+        if matches!(rebalance, Rebalance::Revoke(_)) && !self.0.swap(true, Ordering::SeqCst) {
+            let commit = || consumer.commit_consumer_state(CommitMode::Sync);
+            std::thread::scope(|scope| scope.spawn(commit).join()).unwrap().unwrap();
+        }
+    }
+}
+
+/// Milena's own consumer would refuse this commit (listener_02), but librdkafka sends it.
+#[test]
+fn rdkafka_20_another_thread_can_commit_while_a_hook_runs() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 3, 1);
+    let consumer = member::<DelegatingHook>(&cluster, "t", &[("enable.auto.commit", "false")]);
+    assert_eq!(next_offset(&consumer), 0);
+    consumer.unsubscribe();
+    consumer.assign(&list(1, Offset::Stored)).unwrap();
+    assert_eq!(next_offset(&consumer), 1);
+}
+
 /// Without the position, the program's transaction would have no offsets, and the coordinator could not refuse it.
 #[test]
 fn rdkafka_67_lost_partition_has_its_position_and_cannot_commit() {

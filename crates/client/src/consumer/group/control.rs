@@ -23,6 +23,11 @@ use crate::meters::Meter;
 /// How long a dropped consumer may take in the background to commit and to leave its group.
 const DROP_TIMEOUT: Duration = Duration::from_secs(10);
 
+tokio::task_local! {
+    /// The handle of the rebalance callback whose code is being polled. It needs no tokio runtime.
+    pub(super) static CALLBACK_HANDLE: GroupHandle;
+}
+
 /// Commits, pauses, seeks and closes a [`GroupConsumer`](super::GroupConsumer) from other tasks.
 ///
 /// The control of a processor is a `GroupControl<WithoutCommits>`.
@@ -113,11 +118,10 @@ impl GroupControl {
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit), but retriable errors are returned at once.
     pub fn commit_async(&self) -> impl Future<Output = Result<()>> + Send + use<> {
-        let pending = self
-            .clock
-            .process
-            .check()
-            .map(|()| self.handle.commit(CommitScope::All, CommitMode::Async, self.clock.now()));
+        let pending =
+            self.clock.process.check().map(|()| {
+                self.committing_handle().commit(CommitScope::All, CommitMode::Async, self.clock.now())
+            });
         let control = self.clone();
         async move { control.unless_refused(pending?).await? }
     }
@@ -129,8 +133,20 @@ impl GroupControl {
     async fn commit_scope(&self, what: CommitScope) -> Result<()> {
         self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommitSyncTime);
-        let pending = self.handle.commit(what, CommitMode::Sync, self.clock.now());
+        let pending = self.committing_handle().commit(what, CommitMode::Sync, self.clock.now());
         self.unless_refused(pending).await?
+    }
+
+    /// Returns the handle that a commit goes through, which tells the core whether it is the running callback's own commit.
+    ///
+    /// The control that a callback receives already has the callback's handle, and so have its clones in other tasks. But a callback may
+    /// just as well call `batch.flush()` on a batch that keeps an ordinary control. If we refused that commit, the program would take the
+    /// error for a normal one, and each rebalance would redeliver records that are already stored.
+    pub(crate) fn committing_handle(&self) -> GroupHandle {
+        match CALLBACK_HANDLE.try_with(GroupHandle::clone) {
+            Ok(of_callback) if of_callback.is_same_member(&self.handle) => of_callback,
+            _ => self.handle.clone(),
+        }
     }
 
     /// Like [`GroupConsumer::store`](super::GroupConsumer::store).

@@ -289,6 +289,9 @@ impl GroupConsumer {
     /// # Errors
     /// [`ErrorKind::CommitFailed`] if partitions have moved to other members, which then get the records again. Retriable errors
     /// are returned only after default.api.timeout.ms. [`ErrorKind::RebalanceInProgress`] means: poll, and commit again.
+    ///
+    /// While a method of the [`RebalanceListener`] runs, a commit that is not its own fails at once with `RebalanceInProgress`. After a
+    /// method has failed, commits fail with its error until `poll` has returned it.
     pub async fn commit(&self) -> Result<()> {
         self.control.commit().await
     }
@@ -391,6 +394,9 @@ impl GroupConsumer {
     /// The records of the last poll do not count as handled, because your work on them may have failed. They are redelivered, unless you
     /// call [`mark_handled`](Self::mark_handled) or [`commit`](Self::commit) first.
     ///
+    /// A running method of the [`RebalanceListener`] gets the rest of the timeout. If it does not finish, or a method has failed whose error
+    /// no poll has returned, nothing more is committed.
+    ///
     /// If this future is dropped, the consumer leaves its group in the background.
     ///
     /// # Errors
@@ -416,7 +422,8 @@ impl GroupConsumer {
         left.unwrap_or_else(|| {
             let text =
                 format!("close timed out after {} ms waiting for {wait_reason}", release_timeout.as_millis());
-            Err(Error::new(ErrorKind::Timeout, text))
+            let of_listener = self.control.handle.take_callback_error();
+            Err(of_listener.unwrap_or_else(|| Error::new(ErrorKind::Timeout, text)))
         })
     }
 }

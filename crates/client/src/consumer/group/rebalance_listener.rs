@@ -6,15 +6,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::group::RebalanceEvent;
+use milena_core::consumer::group::{GroupHandle, RebalanceEvent};
 use milena_core::metrics::SensorId;
 use milena_core::time::Instant;
 use tokio::runtime::{self, Handle};
 use tokio::task::JoinHandle;
 use tracing::Instrument;
 
-use super::GroupControl;
-use crate::error::{Error, Result};
+use super::control::{CALLBACK_HANDLE, GroupControl};
+use crate::error::Result;
 use crate::machine::Machine;
 
 /// Callbacks for a rebalance (Kafka: `ConsumerRebalanceListener`). [`poll`](super::GroupConsumer::poll) runs
@@ -27,7 +27,18 @@ use crate::machine::Machine;
 /// An error does not stop the rebalance: `poll` returns the first one afterwards. With `group.protocol=consumer`, partitions
 /// whose `assigned` has failed are not read, and `assigned` is called for them again.
 ///
-/// To return an error of your own, wrap it with [`Error::other`].
+/// To return an error of your own, wrap it with [`Error::other`](crate::Error::other).
+///
+/// # Commits
+/// No commit overtakes a method, because it could cover records that the method then fails to store:
+///
+/// - While a method runs, only its own commits are sent. These are the commits that it makes itself, through any control of this consumer,
+///   and those that other tasks make through a clone of its `control` argument. Any other commit fails at once with
+///   [`RebalanceInProgress`](crate::ErrorKind::RebalanceInProgress).
+/// - After a method has failed, all commits fail with its error, until `poll`, `unsubscribe` or `close` has returned that error. Later
+///   commits cover all polled records again, so keep your records until their write has succeeded.
+///
+/// In both cases auto-commit skips its turn, also in `close`, and a transaction that takes the consumer's offsets is aborted.
 pub trait RebalanceListener: Send + 'static {
     /// Called when partitions were added to this member. Their records are returned after this method has completed. A
     /// [seek](GroupControl::seek) has priority over the committed offset.
@@ -81,8 +92,8 @@ impl<L: RebalanceListener> AnyListener for L {
     }
 }
 
-/// The event of a callback, and its result.
-type CallbackOutcome = (RebalanceEvent, Result<()>);
+/// The event of a callback, and whether the callback has succeeded.
+type CallbackOutcome = (RebalanceEvent, bool);
 
 /// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll (behaviour consumer_92).
 enum RunningCallback {
@@ -152,12 +163,18 @@ impl Drop for CallbackRunner {
     }
 }
 
-/// While this exists, the time counts against max.poll.interval.ms.
-struct CallbackGuard<'a>(&'a GroupControl);
+/// Tells the core how a callback has ended, even if it is dropped or panics. It does so at once, and not in the next poll.
+struct CallbackGuard<'a> {
+    handle: &'a GroupHandle,
+    result: Option<Result<()>>,
+}
 
 impl Drop for CallbackGuard<'_> {
     fn drop(&mut self) {
-        self.0.handle.end_callback();
+        match self.result.take() {
+            Some(result) => self.handle.end_callback(result),
+            None => self.handle.interrupt_callback(),
+        }
     }
 }
 
@@ -174,26 +191,33 @@ async fn call(
         RebalanceEvent::Revoked(_) => SensorId::RevokedCallback,
         RebalanceEvent::Lost(_) => SensorId::LostCallback,
     });
-    let Some(listener) = listener else { return (event, Ok(())) };
-    control.handle.begin_callback(control.clock.now());
-    let _guard = CallbackGuard(&control);
-    // Turn off tokio's cooperative scheduling, because a blocking consumer cannot yield to tokio.
-    let outcome = tokio::task::unconstrained(listener.lock()).await.handle(&control, &event).await;
-    (event, outcome)
+    let Some(listener) = listener else { return (event, true) };
+    let own_control =
+        GroupControl { handle: control.handle.begin_callback(control.clock.now()), ..control.clone() };
+    let mut guard = CallbackGuard { handle: &control.handle, result: None };
+    let callback = async {
+        // Turn off tokio's cooperative scheduling, because a blocking consumer cannot yield to tokio.
+        tokio::task::unconstrained(listener.lock()).await.handle(&own_control, &event).await
+    };
+    let result = CALLBACK_HANDLE.scope(own_control.handle.clone(), callback).await;
+    let has_succeeded = result.is_ok();
+    guard.result = Some(result);
+    drop(guard);
+    (event, has_succeeded)
 }
 
-/// Runs the listener, and keeps its first error until the rebalance is over.
+/// Runs the listener, and returns its first error when the rebalance is over.
 pub(super) struct Callbacks {
     listener: Option<SharedListener>,
     runner: CallbackRunner,
-    /// The error, and the time until which it waits for the end of the rebalance.
-    error: Option<(Error, Instant)>,
+    /// Set after a callback has failed: the time until which its error waits for the end of the rebalance.
+    error_due_at: Option<Instant>,
 }
 
 impl Callbacks {
     pub(super) fn new(listener: Option<Box<dyn AnyListener>>) -> Self {
         let listener = listener.map(|listener| Arc::new(listener.into()));
-        Self { listener, runner: CallbackRunner::default(), error: None }
+        Self { listener, runner: CallbackRunner::default(), error_due_at: None }
     }
 
     pub(super) fn run_on_calling_thread(&mut self) {
@@ -214,21 +238,21 @@ impl Callbacks {
     /// Waits for the running callback, which may have been started by a dropped poll.
     async fn finish(&mut self, control: &GroupControl) {
         let finished = poll_fn(|cx| self.runner.poll_outcome(&control.clock.machine, cx)).await;
-        let Some((event, outcome)) = finished else { return };
-        control.handle.complete_rebalance_event(&event, outcome.is_ok());
-        if let Err(error) = outcome {
-            self.error
-                .get_or_insert((error, control.clock.now() + control.handle.config().consumer.api_timeout));
+        let Some((event, has_succeeded)) = finished else { return };
+        control.handle.complete_rebalance_event(&event, has_succeeded);
+        if !has_succeeded {
+            self.error_due_at
+                .get_or_insert(control.clock.now() + control.handle.config().consumer.api_timeout);
         }
-        if let (Some((_, until)), RebalanceEvent::Assigned(_)) = (&mut self.error, event) {
-            *until = Instant::ORIGIN;
+        if let (Some(due_at), RebalanceEvent::Assigned(_)) = (&mut self.error_due_at, event) {
+            *due_at = Instant::ORIGIN;
         }
     }
 
     /// Waits for the callback of a dropped poll. If a callback has failed, completes the rebalance and returns the error.
     pub(super) async fn check(&mut self, control: &GroupControl) -> Result<()> {
         self.finish(control).await;
-        while let Some((_, until)) = self.error
+        while let Some(until) = self.error_due_at
             && control.clock.now() < until
         {
             let next = poll_fn(|cx| control.handle.poll_rebalance(cx));
@@ -237,7 +261,12 @@ impl Callbacks {
             };
             self.run(control, &event).await;
         }
-        self.error.take().map_or(Ok(()), |(error, _)| Err(error))
+        if self.error_due_at.take().is_some()
+            && let Some(error) = control.handle.take_callback_error()
+        {
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Runs the listener until the member has left its group. Returns the first error.

@@ -177,8 +177,15 @@ impl CommitManager {
         } else {
             turn.now + self.config.auto_commit_interval.max(RETRY_MIN)
         };
-        let (metadata, mut handled) =
-            (&turn.client.metadata, turn.state.buffer.positions(PartitionOffsets::committable));
+        // Auto-commit skips its turn rather than overtake a rebalance callback. The lock keeps a callback from beginning, and from storing
+        // offsets, before we have read the positions.
+        let state = self.channel.lock();
+        if state.callbacks.check_commit(None).is_err() {
+            return OffsetsToCommit::new();
+        }
+        let mut handled = turn.state.buffer.positions(PartitionOffsets::committable);
+        drop(state);
+        let metadata = &turn.client.metadata;
         // Skip topics that are missing. Such a topic may be recreated at any moment, and older brokers would apply the offset to the new
         // topic, because they commit by name.
         handled.retain(|(partition, _, id)| {

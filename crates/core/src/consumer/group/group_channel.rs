@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use super::callback_state::CallbackState;
 use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
 use crate::consumer::{FetchBuffer, FetchedBatches};
@@ -69,8 +70,6 @@ pub(super) struct PollActivity {
     pub(super) ended_at: Instant,
     /// The running poll, if it belongs to a stream.
     pub(super) stream: Option<StreamPoll>,
-    /// When the current callback began. Its duration counts against max.poll.interval.ms, even if it runs inside a poll.
-    pub(super) callback_began_at: Option<Instant>,
     /// Whether a poll has begun since the last subscription or the end of the last membership.
     pub(super) has_begun: bool,
     /// Whether the next poll must wake the driver.
@@ -81,10 +80,10 @@ pub(super) struct PollActivity {
 
 impl PollActivity {
     fn idle_since(&self) -> Option<Instant> {
-        self.callback_began_at.or(match self.stream {
+        match self.stream {
             Some(StreamPoll::Woken(at)) => Some(at),
             _ => (self.running == 0).then_some(self.ended_at),
-        })
+        }
     }
 }
 
@@ -109,6 +108,7 @@ pub(super) struct WantedSubscription {
 pub(super) struct ChannelState {
     pub(super) subscription: WantedSubscription,
     pub(super) polls: PollActivity,
+    pub(super) callbacks: CallbackState,
     /// Whether the close has begun, or the driver has ended.
     pub(super) is_closed: bool,
     /// The deadline of the first close.
@@ -189,7 +189,10 @@ impl GroupChannel {
 
     /// Ends the application's polls.
     pub(super) fn close(&self) {
-        self.update(|state| state.is_closed = true);
+        self.update(|state| {
+            state.is_closed = true;
+            state.callbacks.close();
+        });
         self.wake_held_readers();
         self.reader_rights.notify(usize::MAX);
     }
@@ -252,7 +255,7 @@ impl GroupChannel {
     /// Begins a membership if the application has polled since the last one. If not, its next poll wakes the driver.
     pub(super) fn begin_membership(&self) -> bool {
         let mut state = self.lock();
-        let has_polled = state.polls.callback_began_at.is_none()
+        let has_polled = state.callbacks.running_since().is_none()
             && (state.polls.has_begun || state.polls.idle_since().is_none());
         state.is_member = has_polled && state.errors.is_empty() && !state.subscription.is_new;
         state.has_been_member |= state.is_member;
@@ -281,9 +284,11 @@ impl GroupChannel {
         }
     }
 
-    /// Returns when the last poll ended, or the running callback began. None while a poll waits.
+    /// Returns when the last poll ended, or the running callback began. None while a poll waits. The duration of a callback counts against
+    /// max.poll.interval.ms, even if it runs inside a poll.
     pub(super) fn idle_since(&self) -> Option<Instant> {
-        self.lock().polls.idle_since()
+        let state = self.lock();
+        state.callbacks.running_since().or(state.polls.idle_since())
     }
 
     /// Wakes a waiting stream. The application counts as idle until it polls the stream.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use milena_protocol::Uuid;
 
+use super::callback_state::CallbackId;
 use super::classic_membership::ClassicMembership;
 use super::commit_manager::{CommitCall, CommitManager, OffsetsToCommit, to_commit};
 use super::consumer_membership::ConsumerMembership;
@@ -48,6 +49,8 @@ pub struct GroupHandle {
     commits: Arc<CallQueue<CommitCall>>,
     lookups: Arc<CallQueue<CommittedCall>>,
     config: Arc<GroupConfig>,
+    /// The rebalance callback that this handle and its clones belong to. While it runs, only they may commit.
+    callback: Option<CallbackId>,
 }
 
 impl ConsumerEngine {
@@ -81,7 +84,8 @@ impl ConsumerEngine {
                 GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel)),
                 GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed)),
             };
-            (engine, GroupHandle { consumer, channel, commits, lookups, config: Arc::clone(&config) })
+            let config = Arc::clone(&config);
+            (engine, GroupHandle { consumer, channel, commits, lookups, config, callback: None })
         })
     }
 }
@@ -96,6 +100,11 @@ impl GroupHandle {
     /// The member's settings.
     pub fn config(&self) -> &GroupConfig {
         &self.config
+    }
+
+    /// Whether both handles belong to the same consumer.
+    pub fn is_same_member(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.channel, &other.channel)
     }
 
     fn driver(&self) -> &Signal {
@@ -136,7 +145,7 @@ impl GroupHandle {
     pub fn awaits_new_assignment(&self) -> bool {
         let state = self.channel.lock();
         let has_subscribed_again = state.subscription.must_leave && state.subscription.selection.is_some();
-        has_subscribed_again && state.polls.callback_began_at.is_none()
+        has_subscribed_again && state.callbacks.running_since().is_none()
     }
 
     /// Returns the member's identity. It changes before the callbacks of a rebalance run.
@@ -298,15 +307,31 @@ impl GroupHandle {
         Poll::Pending
     }
 
-    /// Notes that a callback begins. If it takes max.poll.interval.ms, the member leaves its group.
-    pub fn begin_callback(&self, now: Instant) {
-        self.channel.lock().polls.callback_began_at = Some(now);
+    /// Notes that a callback begins, and returns the handle for its own commits. All other commits are refused until it has
+    /// [ended](Self::end_callback). If it takes max.poll.interval.ms, the member leaves its group.
+    #[must_use]
+    pub fn begin_callback(&self, now: Instant) -> Self {
+        let id = self.channel.lock().callbacks.begin(now);
+        Self { callback: Some(id), ..self.clone() }
     }
 
-    /// Notes that a callback has returned or was cancelled.
-    pub fn end_callback(&self) {
-        self.channel.lock().polls.callback_began_at = None;
+    /// Notes that the callback has returned. After an error, all commits are refused until the application has
+    /// [taken](Self::take_callback_error) it.
+    pub fn end_callback(&self, result: Result<()>) {
+        self.channel.lock().callbacks.end(result);
         self.driver().notify();
+    }
+
+    /// Notes that the callback was dropped or has panicked. Commits stay refused until another callback has returned.
+    pub fn interrupt_callback(&self) {
+        self.channel.lock().callbacks.interrupt();
+        self.driver().notify();
+    }
+
+    /// Takes the first error of the callbacks. The caller must return it to the application without an `await` in between, because commits
+    /// are sent again from now on.
+    pub fn take_callback_error(&self) -> Option<Error> {
+        self.channel.lock().callbacks.take_error()
     }
 
     /// Notes that the callback of an event has returned. Ignored if the event was withdrawn in the meantime.
@@ -390,7 +415,8 @@ impl GroupHandle {
 
 /// Offsets.
 impl GroupHandle {
-    /// Commits offsets within default.api.timeout.ms. Commits take effect in the order of the calls.
+    /// Commits offsets within default.api.timeout.ms. Commits take effect in the order of the calls. A commit that would overtake a
+    /// [callback](Self::begin_callback) fails at once.
     pub fn commit(&self, scope: CommitScope, mode: CommitMode, now: Instant) -> PendingCommit {
         self.queue_commit(|state| self.offsets_of(scope, state), mode, now)
     }
@@ -406,7 +432,8 @@ impl GroupHandle {
             let state = self.channel.lock();
             let is_subscribed = state.is_member || state.subscription.selection.is_some();
             let last_id = self.consumer.buffer.last_id();
-            let offsets = offsets(&state).map_err(|error| slot.complete(Err(error))).ok()?;
+            let offsets = state.callbacks.check_commit(self.callback).and_then(|()| offsets(&state));
+            let offsets = offsets.map_err(|error| slot.complete(Err(error))).ok()?;
             let deadline = now + self.config.consumer.api_timeout;
             Some(CommitCall {
                 offsets,
@@ -568,7 +595,9 @@ impl GroupHandle {
     pub(super) fn has_start_to_commit(&self) -> bool {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
-        let may_commit = state.events.is_empty() && (!is_subscribed || state.member.has_generation());
+        let may_commit = state.events.is_empty()
+            && (!is_subscribed || state.member.has_generation())
+            && state.callbacks.check_commit(self.callback).is_ok();
         may_commit && !(self.unsaved_starts().is_empty() && self.offsets_to_renew(&state).is_empty())
     }
 
@@ -604,8 +633,8 @@ impl GroupHandle {
     /// Returns the positions that have moved since the last commit, the unsaved starts and the offsets to renew, with the membership.
     ///
     /// # Errors
-    /// The consumer uses auto-commit or partition readers, or another member may have received the same records. The transaction must be
-    /// aborted.
+    /// The consumer uses auto-commit or partition readers, another member may have received the same records, or the offsets would overtake
+    /// a [callback](Self::begin_callback). The transaction must be aborted.
     pub fn transaction_offsets(&self) -> Result<TransactionOffsets, TransactionFailure> {
         if self.config.auto_commit {
             return Err(TransactionFailure::permanent(
@@ -618,6 +647,11 @@ impl GroupHandle {
             return Err(TransactionFailure::permanent(
                 "a transaction cannot take the offsets of partition readers, because other readers may not have handled their records",
             ));
+        }
+        if let Err(error) = state.callbacks.check_commit(self.callback) {
+            return Err(TransactionFailure::temporary(format!(
+                "it cannot take the consumer's offsets before a poll has returned the result of the rebalance listener: {error}"
+            )));
         }
         let (owned_since, mut positions) =
             (buffer.last_id(), buffer.positions(PartitionOffsets::uncommitted));

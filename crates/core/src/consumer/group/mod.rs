@@ -8,6 +8,7 @@
 //! application. The `CommitManager` and the `OffsetFetchManager` handle offsets. The managers share the `MemberState`.
 
 mod assignor;
+mod callback_state;
 mod classic_membership;
 mod commit_manager;
 mod consumer_membership;

@@ -1,5 +1,6 @@
 //! Tests of group members with a fake coordinator.
 
+mod callbacks;
 mod classic;
 mod closing;
 mod commits;
