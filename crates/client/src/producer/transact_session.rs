@@ -46,6 +46,9 @@ use crate::error::{Error, ErrorKind, Result};
 /// After a rebalance or a timeout, the session aborts the transaction, and this or another member gets its records again. So effects
 /// outside of Kafka can happen more than once. A larger max.poll.records gives larger transactions, and more records per second.
 ///
+/// If a transaction exceeds transaction.timeout.ms, the next batches have at most half as many records. They grow back to max.poll.records
+/// when transactions need less than half of the timeout.
+///
 /// With `auto.offset.reset=latest`, the session commits where a partition starts before it returns the first record. So a restart skips
 /// nothing. Every metadata.max.age.ms, it commits the offsets of quiet partitions again, so that the broker does not let them expire.
 ///
@@ -87,8 +90,9 @@ impl TransactSession {
     /// If the previous batch is not committed, its records are redelivered. Dropping this future loses no records.
     ///
     /// # Errors
-    /// The errors of [`GroupConsumer::poll`] and [`Transaction::abort`]. Unless the error [is fatal](Error::is_fatal), the next call
-    /// continues.
+    /// The errors of [`GroupConsumer::poll`] and [`Transaction::abort`]. [`ErrorKind::Timeout`], with the record's partition and offset, if
+    /// three transactions with only that record have exceeded transaction.timeout.ms. Unless the error [is fatal](Error::is_fatal), the next
+    /// call continues.
     pub async fn next(&mut self) -> Result<Option<TransactBatch<'_>>> {
         self.consumer.as_ref().clock.process.check()?;
         let Some(polled) = self.poll_batches().await? else { return Ok(None) };
@@ -109,8 +113,8 @@ impl TransactSession {
     /// Polls between two transactions, and commits the starts of partitions meanwhile.
     async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         loop {
-            if let Some(discarded_seek) = self.rounds.finish_previous().await? {
-                return Err(discarded_seek);
+            if let Some(error) = self.rounds.finish_previous().await? {
+                return Err(error);
             }
             self.next_error.take().map_or(Ok(()), Err)?;
             let polled = {

@@ -133,6 +133,20 @@ pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::Aborted, text).at(partition)
 }
 
+/// A session cannot make its transactions any smaller.
+pub(crate) fn record_keeps_timing_out(
+    partition: &TopicPartition,
+    offset: i64,
+    timeouts: u32,
+    timeout: Duration,
+) -> Error {
+    let text = format!(
+        "{timeouts} transactions with only the record at offset {offset} of {partition} have timed out after `transaction.timeout.ms` \
+         ({timeout:?}): if the brokers are available, raise that setting, handle the record faster, or skip it with a seek"
+    );
+    Error::new(ErrorKind::Timeout, text).at(partition).at_offset(offset)
+}
+
 /// The offset belongs to a deleted topic. Committing it would skip records of the new topic with the same name.
 pub(crate) fn commit_of_deleted_topic(partition: &TopicPartition) -> Error {
     let text = format!("the offset of {partition} was not committed: the topic was deleted and recreated");

@@ -40,6 +40,7 @@ pub use producer_batch::ProducerIdentity;
 pub use producer_state::ProducerState;
 pub use record_accumulator::{Append, Flush, RecordAccumulator};
 pub use sender::Sender;
+pub(crate) use transaction::TransactionEnd;
 pub use transaction::{
     ConsumedOffset, TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets,
 };

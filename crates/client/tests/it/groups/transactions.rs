@@ -404,3 +404,63 @@ async fn transactions_16_seek_after_a_dropped_batch_skips_its_record() -> TestRe
     assert_eq!(results(&broker).await?, ["1"]);
     Ok(())
 }
+
+async fn session_with_short_timeout(broker: &Broker, max_poll_records: &str) -> Fallible<TransactSession> {
+    let consumer = subscribed(member(broker).set("max.poll.records", max_poll_records))?;
+    let producer = Producer::builder(broker.bootstrap()).transactional("a");
+    Ok(TransactSession::new(consumer, producer.set("transaction.timeout.ms", "1000").build().await?)?)
+}
+
+/// Copies the next batch, and commits it only after its transaction has timed out. Returns the number of its records.
+async fn copy_too_slowly(session: &mut TransactSession, admin: &Admin) -> Fallible<usize> {
+    let epoch = async || Fallible::Ok(admin.describe_transactions(["a"]).await?.all()?[0].producer_epoch);
+    let epoch_before = epoch().await?;
+    let batch = copy(session).await?;
+    let mut ticks = tokio::time::interval(Duration::from_millis(50));
+    // The abort raises the epoch.
+    while epoch().await? == epoch_before {
+        ticks.tick().await;
+    }
+    let count = batch.records().count();
+    assert!(!is_committed(batch).await?);
+    Ok(count)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_83_batch_shrinks_after_a_timeout_and_grows_back() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..100).await?;
+    let admin = Admin::new(broker.bootstrap())?;
+    admin.create_topic(NewTopic::new("out").partitions(1)).await?;
+    let mut session = session_with_short_timeout(&broker, "8").await?;
+    assert_eq!(copy_too_slowly(&mut session, &admin).await?, 8);
+    let mut sizes = Vec::new();
+    while sizes.iter().sum::<usize>() < 100 {
+        let batch = copy(&mut session).await?;
+        let count = batch.records().count();
+        sizes.extend(is_committed(batch).await?.then_some(count));
+    }
+    assert!(sizes[0] <= 4 && sizes.iter().max() == Some(&8), "{sizes:?}");
+    assert_eq!(results(&broker).await?, (0..100).map(|number| number.to_string()).collect::<Vec<_>>());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_84_record_that_keeps_timing_out_is_an_error_that_names_the_setting() -> TestResult {
+    let (broker, _dir) = broker(1).await?;
+    produce(&broker, 1, 0..2).await?;
+    let admin = Admin::new(broker.bootstrap())?;
+    admin.create_topic(NewTopic::new("out").partitions(1)).await?;
+    let mut session = session_with_short_timeout(&broker, "1").await?;
+    for _ in 0..3 {
+        copy_too_slowly(&mut session, &admin).await?;
+    }
+    let error = session.next().await.err().ok_or("the record is redelivered without an error")?;
+    assert!(error.to_string().contains("`transaction.timeout.ms`"), "{error}");
+    assert_eq!((error.kind(), error.partition(), error.offset()), (ErrorKind::Timeout, Some(0), Some(0)));
+
+    session.control().seek(&first(), StartAt::Offset(1))?;
+    while !is_committed(copy(&mut session).await?).await? {}
+    assert_eq!(results(&broker).await?, ["1"], "the program can skip the record");
+    Ok(())
+}

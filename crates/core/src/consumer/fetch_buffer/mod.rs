@@ -79,6 +79,8 @@ struct BufferOptions {
     is_streaming: bool,
     /// The limit for the unread records from all brokers together.
     unread_limit: Option<usize>,
+    /// The most records that a poll returns, in place of max.poll.records.
+    poll_limit: Option<i64>,
     /// Whether the application gets [`FetchOutcome::EndReached`].
     reports_ends: bool,
 }

@@ -78,6 +78,15 @@ impl FetchBuffer {
         self.with_offsets(partition, |offsets| offsets.position())?
     }
 
+    /// Whether a partition is being fetched, and its next poll begins at this offset.
+    pub(in crate::consumer) fn is_read_next(&self, partition: &TopicPartition, offset: i64) -> bool {
+        self.with(|state| {
+            let Some(buffered) = state.partitions.get_mut(partition) else { return false };
+            buffered.is_fetched()
+                && buffered.offsets().position().is_some_and(|position| position.offset == offset)
+        })
+    }
+
     /// Returns the leader epoch of the record before `offset`, if that is the position or in the fetch that is being read.
     pub(in crate::consumer) fn epoch_before(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
         self.with(|state| {

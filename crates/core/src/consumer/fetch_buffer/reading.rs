@@ -108,6 +108,11 @@ impl FetchBuffer {
         self.with(|state| state.options.is_streaming = is_streaming);
     }
 
+    /// Lets the next polls return at most this many records. It must be from 1 to max.poll.records.
+    pub(in crate::consumer) fn set_poll_limit(&self, records: i64) {
+        self.with(|state| state.options.poll_limit = Some(records));
+    }
+
     /// Makes a stream poll again for the records that it has not returned.
     pub(in crate::consumer) fn take_back_streamed(&self) {
         self.with(|state| state.partitions.values_mut().for_each(BufferedPartition::end_lease));
@@ -177,7 +182,8 @@ impl BufferState {
             return None;
         }
         let is_shared = !self.own_readers.contains(partition);
-        if let Some(part) = buffered.take_part(config.max_poll_records, self.options.is_streaming) {
+        let max_records = self.options.poll_limit.unwrap_or(config.max_poll_records);
+        if let Some(part) = buffered.take_part(max_records, self.options.is_streaming) {
             // With librdkafka, a rebalance waits only for its callback.
             self.reader.last_polled =
                 (is_shared && !self.options.handling.is_librdkafka()).then(|| partition.clone());

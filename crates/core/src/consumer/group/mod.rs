@@ -24,6 +24,7 @@ mod offset_fetch_manager;
 mod owned_partitions;
 mod subscribed_topics;
 mod successor_check;
+mod transact_batch_size;
 mod transact_loop;
 
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use super::GroupHandle;
+use super::transact_batch_size::{PolledRange, TransactBatchSize};
 use crate::consumer::{FetchedBatches, Handling, PartitionOffsets};
 use crate::error::{Error, Result};
 use crate::producer::{TransactionError, TransactionFailure, TransactionHandle};
@@ -20,26 +21,45 @@ use crate::producer::{TransactionError, TransactionFailure, TransactionHandle};
 pub struct TransactLoop {
     group: GroupHandle,
     transactions: Arc<TransactionHandle>,
+    batch_size: TransactBatchSize,
+    /// The polls of the last batch, until the end of its transaction is known.
+    batch: Option<Vec<PolledRange>>,
 }
 
 impl TransactLoop {
     /// Connects a consumer without auto-commit to an initialized producer.
     pub fn new(group: GroupHandle, transactions: Arc<TransactionHandle>) -> Self {
         group.convert(Handling::Transaction);
-        Self { group, transactions }
+        let batch_size = TransactBatchSize::new(group.config().consumer.max_poll_records);
+        Self { group, transactions, batch_size, batch: None }
     }
 
     /// Waits for the end of the previous transaction. Unless it was committed, its records are redelivered. Returns an error for the
-    /// application if the abort discarded one of its seeks.
+    /// application if the abort discarded one of its seeks, or if a single record keeps timing out.
     ///
     /// # Errors
     /// The result is not known yet, or the producer has failed. The application must not poll.
-    pub async fn finish_previous(&self) -> Result<Option<Error>, TransactionError> {
+    pub async fn finish_previous(&mut self) -> Result<Option<Error>, TransactionError> {
         match self.transactions.finish_abandoned().await {
             Err(TransactionError::Abortable(_)) => {}
             result => result?,
         }
-        Ok(self.group.rewind_uncommitted())
+        let discarded_seek = self.group.rewind_uncommitted();
+        let repeated_timeout = self.resize_batch();
+        Ok(discarded_seek.or(repeated_timeout))
+    }
+
+    /// Limits the next batch according to the end of the last one. Returns an error if that was a single record which keeps timing out.
+    fn resize_batch(&mut self) -> Option<Error> {
+        let buffer = &self.group.consumer().buffer;
+        let error = match (self.batch.take(), self.transactions.last_end()) {
+            (Some(batch), Some(end)) => self
+                .batch_size
+                .note_end(&batch, end, |partition, offset| buffer.is_read_next(partition, offset)),
+            _ => None,
+        };
+        buffer.set_poll_limit(self.batch_size.limit());
+        error
     }
 
     /// Whether a partition returns no records until [`commit_starts`](Self::commit_starts) has succeeded, or the offsets of quiet
@@ -64,21 +84,30 @@ impl TransactLoop {
     }
 
     /// Begins the transaction for the records of a poll. Returns them with further fetched records, until max.poll.records is
-    /// reached. Only the last entry can be an error.
+    /// reached, or the lower limit that applies after a timeout. Only the last entry can be an error.
     ///
     /// # Errors
     /// The producer has failed.
-    pub fn begin(&self, polled: FetchedBatches) -> Result<Vec<Result<FetchedBatches>>, TransactionError> {
+    pub fn begin(&mut self, polled: FetchedBatches) -> Result<Vec<Result<FetchedBatches>>, TransactionError> {
         self.transactions.begin()?;
         // A partition that was lost before the poll has no records in this transaction, so that loss need not abort it.
         self.group.consumer().buffer.forget_loss_if_owned(&polled.partition);
-        let mut room = self.group.config().consumer.max_poll_records;
+        let mut room = self.batch_size.limit();
+        let batch = self.batch.insert(Vec::new());
         let mut all = vec![Ok(polled)];
         while let Some(Ok(last)) = all.last() {
+            batch.push(PolledRange {
+                partition: last.partition.clone(),
+                from: last.from,
+                next_offset: last.next_offset,
+            });
             room -= last.next_offset - last.from;
-            let mut cx = Context::from_waker(Waker::noop());
-            match (room > 0).then(|| self.group.consumer().poll_next(&mut cx)) {
-                Some(Poll::Ready(Some(next))) => all.push(next),
+            if room <= 0 {
+                break;
+            }
+            self.group.consumer().buffer.set_poll_limit(room);
+            match self.group.consumer().poll_next(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(Some(next)) => all.push(next),
                 _ => break,
             }
         }

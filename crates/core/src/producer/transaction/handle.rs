@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use super::state::{TransactionCall, TransactionCalls, TransactionPhase};
+use super::state::{TransactionCall, TransactionCalls, TransactionEnd, TransactionPhase};
 use super::{TransactionError, TransactionFailure, TransactionOffsets};
 use crate::producer::ProducerIdentity;
 use crate::signal::Signal;
@@ -147,6 +147,11 @@ impl TransactionHandle {
     pub async fn finish_abandoned(&self) -> Result<(), TransactionError> {
         self.abandon();
         if self.update(TransactionCalls::resume) { self.wait_for_result().await } else { Ok(()) }
+    }
+
+    /// Returns how the last transaction has ended, if it was committed or has timed out.
+    pub(crate) fn last_end(&self) -> Option<TransactionEnd> {
+        self.lock().last_end
     }
 
     async fn call(&self, call: TransactionCall) -> Result<(), TransactionError> {

@@ -8,7 +8,7 @@ use milena_protocol::{ApiKey, ErrorCode};
 
 use super::error::is_always_fatal;
 use super::requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported};
-use super::state::{TransactionCalls, TransactionPhase as Phase, UnfinishedCall};
+use super::state::{TransactionCalls, TransactionEnd, TransactionPhase as Phase, UnfinishedCall};
 use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
 use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
 use crate::config::ProducerConfig;
@@ -276,7 +276,14 @@ impl TransactionManager {
         for of_group in self.accepted_offsets.drain(..).filter(|_| is_committed) {
             (of_group.on_commit)(&of_group.offsets);
         }
-        let TransactionProgress { needs_new_epoch, held_until, .. } = turn.state.transaction;
+        let TransactionProgress { needs_new_epoch, held_until, started_at, .. } = turn.state.transaction;
+        let timeout = turn.state.settings.timeout;
+        if is_committed && let Some(started_at) = started_at {
+            self.handle.lock().last_end =
+                Some(TransactionEnd::Committed { duration: turn.now - started_at, timeout });
+        } else if turn.state.is_transaction_overdue(turn.now) {
+            self.handle.lock().last_end = Some(TransactionEnd::TimedOut { timeout });
+        }
         turn.state.transaction =
             TransactionProgress { needs_new_epoch, held_until, ..TransactionProgress::default() };
         self.check_epoch(turn);

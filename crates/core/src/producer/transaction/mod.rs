@@ -18,3 +18,4 @@ pub use handle::TransactionHandle;
 pub(super) use manager::TransactionManager;
 pub(super) use marker_watch::MarkerWatch;
 pub use requests::{ConsumedOffset, TransactionOffsets};
+pub(crate) use state::TransactionEnd;

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{TransactionError, TransactionFailure, TransactionOffsets};
 use crate::producer::ProducerIdentity;
@@ -88,6 +89,20 @@ pub(super) struct UnfinishedCall {
     result: Option<Result<(), TransactionError>>,
 }
 
+/// How a transaction has ended, in relation to `timeout`, its transaction.timeout.ms. Like the coordinator, the client counts from the
+/// transaction's first request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TransactionEnd {
+    Committed {
+        duration: Duration,
+        timeout: Duration,
+    },
+    /// It was aborted, and has lasted longer than its timeout.
+    TimedOut {
+        timeout: Duration,
+    },
+}
+
 /// The state that the application and the driver share.
 #[derive(Debug, Default)]
 pub(super) struct TransactionCalls {
@@ -99,6 +114,8 @@ pub(super) struct TransactionCalls {
     is_abandoned: bool,
     /// Why that commit has failed. The application gets it after the abort.
     pub(super) unreported: Option<TransactionFailure>,
+    /// The end of the last transaction that has begun. None if it is still open, has sent no request, or was aborted before its timeout.
+    pub(super) last_end: Option<TransactionEnd>,
 }
 
 impl TransactionCalls {
@@ -120,7 +137,7 @@ impl TransactionCalls {
         if self.phase != TransactionPhase::Ready {
             return Err(self.phase.refusal(call));
         }
-        (self.phase, self.unfinished) = (TransactionPhase::InTransaction, None);
+        (self.phase, self.unfinished, self.last_end) = (TransactionPhase::InTransaction, None, None);
         Ok(())
     }
 

@@ -1,0 +1,197 @@
+//! [`TransactBatchSize`]: how many records the next transaction of a session takes.
+//!
+//! Without a backlog, batches are small, and a slow handler goes unnoticed. With one, each batch has max.poll.records. At 130 ms for each
+//! record, 500 records need 65 s, so with the default transaction.timeout.ms of 60 s the same batch would be aborted and redelivered forever.
+//!
+//! So a timeout limits the next batches to half the size of the aborted one. A batch that is committed within half of the timeout shows that
+//! twice its size would fit, and raises the limit to that. In the example, the session settles at 250 records in 32.5 s, without further
+//! timeouts, and returns to 500 when the handler has become faster.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::TopicPartition;
+use crate::consumer::errors;
+use crate::error::Error;
+use crate::producer::TransactionEnd;
+
+/// The application gets an error when a record has timed out alone this many times. A single timeout may be due to a broker or a freeze.
+const TIMEOUTS_ALONE_MAX: u32 = 3;
+
+/// The offsets of one poll in a batch.
+#[derive(Clone, Debug)]
+pub(super) struct PolledRange {
+    pub(super) partition: TopicPartition,
+    pub(super) from: i64,
+    pub(super) next_offset: i64,
+}
+
+/// The first record of a partition in a transaction that has timed out.
+#[derive(Clone, Copy, Debug)]
+struct TimedOutRecord {
+    position: i64,
+    /// How often it was the only record of such a transaction.
+    timeouts_alone: u32,
+}
+
+/// Chooses the size of a session's batches from the way in which their transactions end.
+#[derive(Debug)]
+pub(super) struct TransactBatchSize {
+    max_poll_records: i64,
+    limit: i64,
+    /// The partitions that have not been committed since they were in a transaction that timed out.
+    timed_out: BTreeMap<TopicPartition, TimedOutRecord>,
+}
+
+impl TransactBatchSize {
+    pub(super) fn new(max_poll_records: i64) -> Self {
+        Self { max_poll_records, limit: max_poll_records, timed_out: BTreeMap::new() }
+    }
+
+    /// Returns the most records that the next batch may have. It is at least 1.
+    pub(super) fn limit(&self) -> i64 {
+        self.limit
+    }
+
+    /// Notes how the transaction of a batch has ended. `is_next` says whether the consumer is going to read a partition from an offset.
+    ///
+    /// Returns an error for the application if the batch was a single record that keeps timing out.
+    pub(super) fn note_end(
+        &mut self,
+        batch: &[PolledRange],
+        end: TransactionEnd,
+        is_next: impl Fn(&TopicPartition, i64) -> bool,
+    ) -> Option<Error> {
+        // A compacted log has fewer records than offsets.
+        let offsets =
+            batch.iter().fold(0, |sum: i64, polled| sum.saturating_add(polled.next_offset - polled.from));
+        let size = offsets.min(self.limit);
+        match end {
+            TransactionEnd::Committed { duration, timeout } => {
+                // Quick transactions of other partitions say nothing about the records that have timed out. Suppose that one record of
+                // partition 0 never finishes in time, and that partition 1 has a backlog. If each commit of partition 1 doubled the limit
+                // again, that record would never be alone in a batch, and the application would never get its error.
+                self.timed_out.retain(|partition, record| is_next(partition, record.position));
+                if self.timed_out.is_empty() && duration < timeout / 2 {
+                    self.limit = (size * 2).clamp(self.limit, self.max_poll_records);
+                }
+                None
+            }
+            TransactionEnd::TimedOut { timeout } => {
+                self.limit = (size / 2).max(1);
+                // A partition can have several polls in the batch. In reverse order, its first one has the last word.
+                for polled in batch.iter().rev() {
+                    if self.timed_out.get(&polled.partition).is_none_or(|known| known.position != polled.from)
+                    {
+                        let record = TimedOutRecord { position: polled.from, timeouts_alone: 0 };
+                        self.timed_out.insert(polled.partition.clone(), record);
+                    }
+                }
+                let ([polled], 1) = (batch, size) else { return None };
+                let record = self.timed_out.get_mut(&polled.partition)?;
+                record.timeouts_alone = record.timeouts_alone.saturating_add(1);
+                if record.timeouts_alone < TIMEOUTS_ALONE_MAX {
+                    return None;
+                }
+                let offset = polled.next_offset - 1;
+                Some(errors::record_keeps_timing_out(
+                    &polled.partition,
+                    offset,
+                    record.timeouts_alone,
+                    timeout,
+                ))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    /// A session with an endless backlog. Its partitions take turns, and each batch has the records of one of them.
+    struct Backlog {
+        size: TransactBatchSize,
+        positions: Vec<i64>,
+        turn: usize,
+        timeouts: u32,
+    }
+
+    impl Backlog {
+        fn new(max_poll_records: i64, partitions: usize) -> Self {
+            Self {
+                size: TransactBatchSize::new(max_poll_records),
+                positions: vec![0; partitions],
+                turn: 0,
+                timeouts: 0,
+            }
+        }
+
+        /// Runs one transaction. `work_ms` is the time for a record, by its partition and offset.
+        fn transact(&mut self, work_ms: impl Fn(usize, i64) -> u64) -> Option<Error> {
+            self.turn = (self.turn + 1) % self.positions.len();
+            let from = self.positions[self.turn];
+            let next_offset = from + self.size.limit();
+            let commit_ms = 20;
+            let all_ms: u64 = (from..next_offset).map(|offset| work_ms(self.turn, offset)).sum();
+            let duration = Duration::from_millis(all_ms + commit_ms);
+            let end = if duration < TIMEOUT {
+                self.positions[self.turn] = next_offset;
+                TransactionEnd::Committed { duration, timeout: TIMEOUT }
+            } else {
+                self.timeouts += 1;
+                TransactionEnd::TimedOut { timeout: TIMEOUT }
+            };
+            let partition = TopicPartition::new("t", i32::try_from(self.turn).unwrap());
+            let is_next = |of: &TopicPartition, offset| {
+                self.positions[usize::try_from(of.partition).unwrap()] == offset
+            };
+            self.size.note_end(&[PolledRange { partition, from, next_offset }], end, is_next)
+        }
+    }
+
+    #[test]
+    fn transactions_83_steady_handler_settles_at_a_size_that_fits_and_recovers() {
+        for max in [1, 2, 3, 7, 500, 1_000] {
+            for record_ms in [0, 1, 59, 60, 119, 120, 130, 999, 7_000, 29_980, 30_000, 59_000] {
+                let mut backlog = Backlog::new(max, 2);
+                for _ in 0..40 {
+                    assert!(backlog.transact(|_, _| record_ms).is_none());
+                }
+                let (limit, case) = (backlog.size.limit(), format!("{max} records of {record_ms} ms"));
+                assert!(backlog.timeouts <= max.ilog2(), "{case}: {} timeouts", backlog.timeouts);
+                assert!(limit == max || limit.unsigned_abs() * record_ms >= 29_000, "{case}: only {limit}");
+                for _ in 0..10 {
+                    backlog.transact(|_, _| 1);
+                }
+                assert_eq!(backlog.size.limit(), max, "{case}");
+            }
+        }
+    }
+
+    #[test]
+    fn transactions_84_record_that_never_fits_is_named_after_all_before_it_are_committed() {
+        for partitions in 1..=3 {
+            for slow_offset in [0, 1, 2, 249, 250, 333, 499, 500, 1_234] {
+                let mut backlog = Backlog::new(500, partitions);
+                let work_ms =
+                    |partition, offset| if (partition, offset) == (0, slow_offset) { 61_000 } else { 1 };
+                let error = (0..200).find_map(|_| backlog.transact(work_ms)).expect("an error");
+                assert_eq!((error.partition(), error.offset()), (Some(0), Some(slow_offset)));
+                assert_eq!(backlog.positions[0], slow_offset);
+                assert!(error.to_string().contains("`transaction.timeout.ms` (60s)"), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn transactions_84_timeouts_of_different_records_do_not_add_up() {
+        let mut backlog = Backlog::new(1, 1);
+        for record_ms in [61_000, 61_000, 1].repeat(5) {
+            assert!(backlog.transact(|_, _| record_ms).is_none());
+        }
+    }
+}
