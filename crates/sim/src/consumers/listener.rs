@@ -1,10 +1,11 @@
-//! [`Listener`]: the callbacks of a member. They can be slow, fail, seek and commit.
+//! [`Listener`]: the callbacks of a member. They can be slow, fail, seek, write an open batch, and commit.
 
 use std::sync::Arc;
 
 use milena::consumer::{GroupControl, RebalanceListener, StartAt};
 use milena::{Error, Result, TopicPartition};
 
+use super::batching::SharedBatch;
 use super::operator::Control;
 use super::program::{Program, partition_of};
 use crate::history::{Partition, Release, Step};
@@ -12,28 +13,27 @@ use crate::plan::{CommitStyle, UsagePattern};
 
 pub(super) struct Listener {
     program: Arc<Program>,
-    is_running: bool,
+    batch: SharedBatch,
 }
 
 impl Listener {
-    pub(super) fn new(program: &Arc<Program>) -> Self {
-        Self { program: Arc::clone(program), is_running: false }
+    pub(super) fn new(program: &Arc<Program>, batch: &SharedBatch) -> Self {
+        Self { program: Arc::clone(program), batch: Arc::clone(batch) }
     }
 
-    fn begin(&mut self, partitions: &[TopicPartition]) -> Vec<Partition> {
-        if std::mem::replace(&mut self.is_running, true) {
+    fn begin(&self, partitions: &[TopicPartition]) -> Vec<Partition> {
+        if std::mem::replace(&mut self.program.listener.lock().is_running, true) {
             self.program.report("dropped callback: the one before this one has not ended");
         }
         partitions.iter().map(|of| partition_of(&of.topic, of.partition)).collect()
     }
 
-    /// Does the work of a callback, and ends it.
-    async fn end(&mut self) -> Result<()> {
-        let has_succeeded = self.program.work().await;
-        self.is_running = false;
+    fn end(&self, has_succeeded: bool) -> Result<()> {
+        self.program.listener.lock().is_running = false;
         if has_succeeded {
             return Ok(());
         }
+        self.program.listener.lock().has_unseen_error = true;
         self.program.sim.visit("a rebalance callback failed");
         Err(Error::other("the callback has failed"))
     }
@@ -48,7 +48,7 @@ impl RebalanceListener for Listener {
                 Control::Member(control.clone()).seek(&program, *partition, program.random_start(None));
             }
         }
-        let result = self.end().await;
+        let result = self.end(program.work().await);
         // With KIP-848, `assigned` is called again for these partitions.
         if result.is_err() && program.settings.get("group.protocol") == Some("consumer") {
             partitions.into_iter().for_each(|partition| program.release(partition, Release::Dropped));
@@ -58,13 +58,16 @@ impl RebalanceListener for Listener {
 
     async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> Result<()> {
         let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
-        if program.plan.commits != CommitStyle::Automatic {
+        let mut batch = self.batch.lock().await;
+        let is_written = batch.write_or_drop(&program, control).await;
+        if is_written && program.plan.commits != CommitStyle::Automatic {
             // The records are redelivered if it fails.
             if let Err(error) = program.within("commit", program.api_timeout(), control.commit()).await {
                 program.sim.ignore_error(&error);
             }
         }
-        let result = self.end().await;
+        drop(batch);
+        let result = self.end(is_written && program.work().await);
         partitions.into_iter().for_each(|partition| program.release(partition, Release::Revoked));
         result
     }
@@ -73,6 +76,7 @@ impl RebalanceListener for Listener {
         self.program.sim.visit("a member lost its partitions");
         let partitions = self.begin(partitions);
         partitions.into_iter().for_each(|partition| self.program.release(partition, Release::Lost));
-        self.end().await
+        self.batch.lock().await.clear();
+        self.end(self.program.work().await)
     }
 }

@@ -9,6 +9,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use super::batching::{self, SharedBatch};
 use super::listener::Listener;
 use super::operator::Control;
 use super::processor;
@@ -29,8 +30,9 @@ pub(super) async fn run(
     cancelled: oneshot::Receiver<()>,
 ) {
     let mut builder = GroupConsumer::from_properties(program.properties());
+    let batch = SharedBatch::default();
     if program.plan.style != ReadStyle::Readers && program.plan.processor.is_none() {
-        builder = builder.rebalance_listener(Listener::new(&program));
+        builder = builder.rebalance_listener(Listener::new(&program, &batch));
     }
     let mut consumer = match builder.build() {
         Ok(consumer) => consumer,
@@ -46,7 +48,7 @@ pub(super) async fn run(
         let end = unless(cancelled, start_readers(&reading, &mut partitions, &mut orders)).await;
         return close(&program, end, |timeout, _| partitions.close(timeout)).await;
     }
-    let end = unless(cancelled, read(&reading, &mut consumer, &mut orders)).await;
+    let end = unless(cancelled, read(&reading, &mut consumer, &batch, &mut orders)).await;
     if let LoopEnd::Ordered(_) = end {
         consumer.mark_handled();
     }
@@ -78,6 +80,7 @@ fn subscribe(program: &Program, consumer: &mut GroupConsumer, topics: &[&'static
 async fn read(
     reading: &Reading,
     consumer: &mut GroupConsumer,
+    batch: &SharedBatch,
     orders: &mut UnboundedReceiver<Order>,
 ) -> LoopEnd {
     let program = &reading.program;
@@ -86,7 +89,13 @@ async fn read(
             ReadStyle::Stream => Source::MemberStream(consumer.stream()),
             _ => Source::Member(consumer),
         };
-        match reading.run(source, Some(orders)).await {
+        let end = match reading.group() {
+            Some(control) if program.plan.writes_batches => {
+                batching::run(reading, control, batch, source, orders).await
+            }
+            _ => reading.run(source, Some(orders)).await,
+        };
+        match end {
             LoopEnd::NewStream => {}
             LoopEnd::Ordered(Order::Resubscribe) => resubscribe(program, consumer).await,
             LoopEnd::Ordered(Order::LookUp) => look_up(reading).await,
@@ -105,8 +114,10 @@ async fn resubscribe(program: &Program, consumer: &mut GroupConsumer) {
         consumer.mark_handled();
         let patience =
             if program.follows(UsagePattern::DropsFutures, 2) { program.up_to(ms(50)) } else { secs(5) };
-        // Ignore the result, because an error can only come from a rebalance callback.
-        let _any = timeout(patience, consumer.unsubscribe()).await;
+        // An error can only come from a rebalance callback.
+        if let Ok(Err(_)) = timeout(patience, consumer.unsubscribe()).await {
+            program.listener.lock().has_unseen_error = false;
+        }
     }
     let topics = if has_two_topics { program.rng().pick(&SUBSCRIPTIONS) } else { program.plan.topics };
     subscribe(program, consumer, topics);

@@ -1,9 +1,10 @@
 //! Programs that read with Milena's public API, alone or in a group.
 //!
-//! Start with `reading.rs`, the main loop of all programs except those that use a `processor`. `standalone.rs` and `member.rs` build their
-//! consumers and end them. A `Program` records each step for the checkers. Each machine runs one program after the other, and disturbs
-//! them.
+//! Start with `reading.rs`, the main loop of all programs except those that use a `processor` or do their own `batching`.
+//! `standalone.rs` and `member.rs` build their consumers and end them. A `Program` records each step for the checkers. Each machine runs one
+//! program after the other, and disturbs them.
 
+mod batching;
 mod listener;
 mod machine;
 mod member;

@@ -35,6 +35,14 @@ pub(super) struct PendingFaults {
     pub(super) needs_offset_reset: bool,
 }
 
+/// What the program's rebalance listener is doing. Other commits must fail at once while either field is true (behaviour listener_02).
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct ListenerStatus {
+    pub(super) is_running: bool,
+    /// Whether a callback has failed, and no call of the program has returned its error yet.
+    pub(super) has_unseen_error: bool,
+}
+
 /// A record, and the event in which a poll has returned it.
 pub(super) type Polled = (ConsumerRecord, EventId);
 
@@ -45,6 +53,7 @@ pub(super) struct Program {
     pub(super) machine: u32,
     pub(super) settings: DrawnSettings,
     pub(super) pending_faults: Mutex<PendingFaults>,
+    pub(super) listener: Mutex<ListenerStatus>,
     rng: Mutex<SimRng>,
 }
 
@@ -73,7 +82,8 @@ impl Program {
             if extreme.is_some() { " with extreme settings" } else { "" }
         );
         let (sim, plan, rng) = (Arc::clone(sim), plan.clone(), Mutex::new(rng));
-        Arc::new(Self { sim, plan, id, machine, settings, pending_faults: Mutex::default(), rng })
+        let (pending_faults, listener) = (Mutex::default(), Mutex::default());
+        Arc::new(Self { sim, plan, id, machine, settings, pending_faults, listener, rng })
     }
 
     /// The settings for `from_properties`.

@@ -59,7 +59,7 @@ pub(super) enum Source<'a> {
 }
 
 impl Source<'_> {
-    async fn next(&mut self) -> Option<Vec<Result<ConsumerRecord>>> {
+    pub(super) async fn next(&mut self) -> Option<Vec<Result<ConsumerRecord>>> {
         let all = |polled: Result<Option<ConsumerRecords>>| match polled {
             Ok(records) => records.map(|records| records.iter().collect()),
             Err(error) => Some(vec![Err(error)]),
@@ -101,7 +101,7 @@ impl Reading {
         reading
     }
 
-    fn group(&self) -> Option<&GroupControl> {
+    pub(super) fn group(&self) -> Option<&GroupControl> {
         if let Control::Member(control) = &self.control { Some(control) } else { None }
     }
 
@@ -190,14 +190,16 @@ impl Reading {
     }
 
     /// Follows the table of errors in docs/consume.md. Returns whether the program polls again.
-    async fn handle_error(&self, error: &Error) -> bool {
+    pub(super) async fn handle_error(&self, error: &Error) -> bool {
         let stops = [
             ErrorKind::OffsetOutOfRange,
             ErrorKind::LogTruncated,
             ErrorKind::Corrupt,
             ErrorKind::UnknownTopic,
         ];
-        if error.kind() != ErrorKind::Other && !is_without_partitions(error) {
+        if error.kind() == ErrorKind::Other {
+            self.program.listener.lock().has_unseen_error = false;
+        } else if !is_without_partitions(error) {
             self.program.note_error(error);
         }
         if let Some(partition) = error_partition(error).filter(|_| stops.contains(&error.kind())) {
@@ -217,7 +219,7 @@ impl Reading {
         self.program.with_state(|state| state.stores_offsets())
     }
 
-    fn must_commit(&self) -> bool {
+    pub(super) fn must_commit(&self) -> bool {
         self.program.with_state(|state| {
             !state.has_auto_commit() && state.owned.values().any(|owned| owned.is_uncommitted)
         })
@@ -310,6 +312,21 @@ pub(super) async fn confirm(
     of: Option<Partition>,
     commit: impl Future<Output = Result<()>>,
 ) -> bool {
+    let listener = *program.listener.lock();
+    if listener.is_running || listener.has_unseen_error {
+        program.sim.visit(if listener.has_unseen_error {
+            "a commit came after a failed callback"
+        } else {
+            "a commit came during a callback"
+        });
+        match program.within("commit during a callback", Duration::ZERO, commit).await {
+            Ok(()) => {
+                program.report(&format!("overtaken callback: a commit has succeeded despite {listener:?}"))
+            }
+            Err(error) => program.sim.ignore_error(&error),
+        }
+        return false;
+    }
     let called = program.next_event();
     let covered: Vec<_> = program.with_state(|state| {
         let owned = state.owned.iter().filter(|(partition, _)| of.is_none_or(|of| of == **partition));

@@ -129,6 +129,8 @@ pub struct ConsumerPlan {
     pub commits: CommitStyle,
     /// Whether another task handles the records after the next poll, and stores their offsets.
     pub has_worker: bool,
+    /// Whether a member collects its records in a batch, which its timer or its `revoked` callback writes.
+    pub writes_batches: bool,
     /// How a member names its topics.
     pub selection: Selection,
     /// The topics of its first subscription or assignment.
@@ -260,6 +262,7 @@ impl ConsumersPlan {
             processor: None,
             commits: Automatic,
             has_worker: false,
+            writes_batches: false,
             is_prompt: false,
             selection: Selection::Names,
             topics: self
@@ -288,6 +291,14 @@ impl ConsumersPlan {
             machine.has_worker = stores && machine.style != Readers && choices.has(&choice("worker"), 60);
             if choices.has("processor", 25) && (index == 0 || choices.has(&choice("processor"), 75)) {
                 machine.processor = Some(ProcessorPlan::draw(choices, &name));
+            }
+            if machine.style != Readers && machine.processor.is_none() && choices.has("own-batches", 25) {
+                (machine.writes_batches, machine.has_worker) = (true, false);
+                // Unless the program stores its offsets, auto-commit would cover the records in the open batch.
+                if machine.commits != Automatic || !stores {
+                    machine.commits = Sync;
+                    settings.set("enable.auto.commit", false);
+                }
             }
             if choices.has(&choice("pattern"), 25) {
                 let by_broker = settings.get("group.protocol") == Some("consumer")
