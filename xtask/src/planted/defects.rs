@@ -175,8 +175,8 @@ pub(super) const DEFECTS: &[Defect] = &[
     Defect {
         name: "lane-ends-one-record-early",
         file: "client/src/processor/partition_work.rs",
-        original: "if work.len == 0",
-        replacement: "$0 || ($ON && work.len == 1)",
+        original: "if job.successor.is_none()",
+        replacement: "$0 || ($ON && self.lanes.last_places.get(&lane).copied() == job.successor)",
     },
     // Defects that the client really had, and that an earlier simulation did not find.
     Defect {

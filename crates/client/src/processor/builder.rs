@@ -163,8 +163,8 @@ impl Processor {
     /// offset that has started. Then their handlers are dropped. The time can be at most a third of max.poll.interval.ms, which is the
     /// rebalance timeout.
     ///
-    /// So that a drain ends in time, a partition pauses while the waiting records of one key would take more than a third of this
-    /// time. With slow handlers and frequent keys, a longer timeout therefore allows more concurrency.
+    /// The records of a key run one after the other, so a long queue for one key may not finish in time. Its unfinished records and all
+    /// later ones of the partition are then redelivered, and a warning says how many that concerns.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = Some(timeout);
         self
@@ -277,7 +277,7 @@ impl Processor {
             concurrency: self.concurrency,
             retry: self.retry,
             handler_timeout: self.handler_timeout,
-            waiting_limit: WaitingLimit::new(waiting_records, self.waiting_bytes, drain_timeout),
+            waiting_limit: WaitingLimit { records: waiting_records, bytes: self.waiting_bytes },
             dead_letter_topic: self.dead_letters.as_ref().map(|topic| Arc::clone(&topic.name)),
             drain_timeout,
             commit_timeout: COMMIT_TIMEOUT,

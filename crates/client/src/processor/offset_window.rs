@@ -16,6 +16,11 @@ impl Place {
     pub(super) fn next(self) -> Self {
         Self(self.0 + 1)
     }
+
+    /// Returns the number of records from this one up to `end`, which is not included.
+    pub(super) fn count_until(self, end: Self) -> u64 {
+        end.0.saturating_sub(self.0)
+    }
 }
 
 #[derive(Debug)]

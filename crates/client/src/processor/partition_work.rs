@@ -1,6 +1,5 @@
 //! [`PartitionWork`]: the unfinished records of one partition, the order of their keys, and the steps of its release.
 
-use std::collections::hash_map::Entry;
 use std::hash::BuildHasher;
 use std::time::Duration;
 
@@ -16,11 +15,6 @@ use crate::error::Result;
 
 /// A record is a slice of a fetch response, and keeps all of it in memory. After this time, the record is copied.
 const COPY_AGE: Duration = Duration::from_millis(100);
-/// The time that a handler is expected to take until the first ones of its partition have succeeded.
-const INITIAL_HANDLER_TIME: Duration = Duration::from_secs(1);
-/// The minimum handler time that we assume for a key until its first handler has succeeded, because that key may be slower than all others.
-/// With the defaults, 34 of its records can enter. A longer time would cost much concurrency if each key's records come in a burst.
-const INITIAL_LANE_TIME: Duration = Duration::from_millis(100);
 
 /// Identifies a lane: a series of records that must run one after the other. Keys with the same hash share a lane, which only costs
 /// concurrency.
@@ -92,42 +86,11 @@ struct Lanes {
     order: Order,
     /// Random, so that a sender cannot choose keys that share a lane.
     key_hasher: RandomState,
-    /// The lanes that have unfinished records.
-    queues: HashMap<LaneId, LaneQueue>,
-    /// The lane of the newest record, if its length can pause the partition.
-    newest: Option<(LaneId, LaneWork)>,
-    /// The time of the slowest recent handler that has succeeded.
-    handler_time: Duration,
-}
-
-#[derive(Debug)]
-struct LaneQueue {
-    last: Place,
-    work: LaneWork,
-    /// Whether its first record has run into an outage.
-    is_unavailable: bool,
-}
-
-/// What a drain would have to do for a lane.
-#[derive(Clone, Copy, Debug, Default)]
-struct LaneWork {
-    len: u32,
-    /// The time of the slowest recent handler of this lane that has succeeded.
-    handler_time: Option<Duration>,
+    /// The newest record of each lane that has unfinished records.
+    last_places: HashMap<LaneId, Place>,
 }
 
 impl Lanes {
-    /// Whether a drain could not finish the newest record in time, so that no later record may enter.
-    ///
-    /// A drain must finish every record before the highest one that has started, and those of one key run one after the other. Suppose
-    /// that handlers take 200 ms and 100 records of a key wait. If a later record with another key started now, a drain would need 20 s
-    /// to commit it. Looking at the newest record is enough, because each earlier one has passed this check when it was the newest.
-    fn is_too_long(&self, limit: Duration) -> bool {
-        let Some((_, LaneWork { len, handler_time })) = self.newest else { return false };
-        len > 1
-            && handler_time.unwrap_or(INITIAL_LANE_TIME).max(self.handler_time).saturating_mul(len) > limit
-    }
-
     fn lane_of(&self, record: &ConsumerRecord) -> Option<LaneId> {
         match self.order {
             Order::ByKey => record.key.as_deref().map(|key| LaneId(self.key_hasher.hash_one(key))),
@@ -141,13 +104,7 @@ impl PartitionWork {
     pub(super) fn new(order: Order, phase: WorkPhase) -> Self {
         Self {
             window: OffsetWindow::new(),
-            lanes: Lanes {
-                order,
-                key_hasher: RandomState::default(),
-                queues: HashMap::default(),
-                newest: None,
-                handler_time: INITIAL_HANDLER_TIME,
-            },
+            lanes: Lanes { order, key_hasher: RandomState::default(), last_places: HashMap::default() },
             unfinished: 0,
             bytes: 0,
             running: 0,
@@ -160,9 +117,7 @@ impl PartitionWork {
     }
 
     pub(super) fn has_room(&self, limit: WaitingLimit) -> bool {
-        self.window.len() < limit.records
-            && self.bytes < limit.bytes
-            && !self.lanes.is_too_long(limit.time_per_key)
+        self.window.len() < limit.records && self.bytes < limit.bytes
     }
 
     /// Adds the next polled record, if there is one. Returns its place if no earlier record of its lane is unfinished.
@@ -184,18 +139,7 @@ impl PartitionWork {
         let Some(place) = admitted? else { return Ok(None) };
         self.unfinished += 1;
         self.bytes += bytes;
-        self.lanes.newest = None;
-        let Some(lane) = lane else { return Ok(Some(place)) };
-        let queue = self.lanes.queues.entry(lane).or_insert(LaneQueue {
-            last: place,
-            work: LaneWork::default(),
-            is_unavailable: false,
-        });
-        let predecessor = Some(std::mem::replace(&mut queue.last, place)).filter(|_| queue.work.len > 0);
-        queue.work.len += 1;
-        if !queue.is_unavailable && self.lanes.order == Order::ByKey {
-            self.lanes.newest = Some((lane, queue.work));
-        }
+        let predecessor = lane.and_then(|lane| self.lanes.last_places.insert(lane, place));
         let Some(predecessor) = predecessor.and_then(|place| self.window.get_mut(place)) else {
             return Ok(Some(place));
         };
@@ -203,28 +147,15 @@ impl PartitionWork {
         Ok(None)
     }
 
-    /// Marks a record as finished, with the time of its handler if that has succeeded. Returns the next record of its lane.
+    /// Marks a record as finished. Returns the next record of its lane.
     #[inline]
-    pub(super) fn finish(&mut self, place: Place, handler_time: Option<Duration>) -> Option<Place> {
+    pub(super) fn finish(&mut self, place: Place) -> Option<Place> {
         let job = self.window.finish(place)?;
         self.unfinished -= 1;
         self.bytes -= size_of_record(&job.record);
-        if let Some(time) = handler_time {
-            self.lanes.handler_time = next_estimate(self.lanes.handler_time, time);
-        }
         let lane = job.lane?;
-        let Entry::Occupied(mut entry) = self.lanes.queues.entry(lane) else { return job.successor };
-        let LaneQueue { work, is_unavailable, .. } = entry.get_mut();
-        *is_unavailable = false;
-        work.len -= 1;
-        if let Some(time) = handler_time {
-            work.handler_time = Some(next_estimate(work.handler_time.unwrap_or_default(), time));
-        }
-        if self.lanes.newest.is_some_and(|(newest, _)| newest == lane) {
-            self.lanes.newest = Some((lane, *work));
-        }
-        if work.len == 0 {
-            entry.remove();
+        if job.successor.is_none() {
+            self.lanes.last_places.remove(&lane);
         }
         job.successor
     }
@@ -233,13 +164,6 @@ impl PartitionWork {
     pub(super) fn note_outage(&mut self, place: Place) -> Option<u32> {
         let job = self.window.get_mut(place)?;
         job.outages = job.outages.saturating_add(1);
-        // No drain can finish this lane while its dependency is down, however short it is. So its length need not stop the other keys.
-        if let Some(lane) = job.lane
-            && let Some(queue) = self.lanes.queues.get_mut(&lane)
-        {
-            queue.is_unavailable = true;
-            self.lanes.newest.take_if(|(newest, _)| *newest == lane);
-        }
         Some(job.outages)
     }
 
@@ -277,12 +201,6 @@ impl PartitionWork {
             *limit = place.min(*limit);
         }
     }
-}
-
-/// The estimate of a handler's time rises at once, and falls by an eighth with each faster handler.
-#[inline]
-fn next_estimate(estimate: Duration, time: Duration) -> Duration {
-    time.max(estimate / 8 * 7)
 }
 
 fn size_of_record(record: &ConsumerRecord) -> usize {

@@ -64,16 +64,7 @@ impl Backoff {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingLimit {
     pub(super) records: usize,
-    /// The time that the handlers for the unfinished records of one key are expected to take.
-    pub(super) time_per_key: Duration,
     pub(super) bytes: usize,
-}
-
-impl WaitingLimit {
-    pub(super) fn new(records: usize, bytes: usize, drain_timeout: Duration) -> Self {
-        // The rest of the drain is a reserve for handlers that become slower, and for keys that must wait for a slot.
-        Self { records, time_per_key: drain_timeout / 3, bytes }
-    }
 }
 
 /// The checked settings, with all defaults.

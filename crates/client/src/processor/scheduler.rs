@@ -96,7 +96,6 @@ enum TaskKind {
 struct RunningTask {
     job: JobId,
     kind: TaskKind,
-    started_at: Instant,
     /// Whether it has started while the circuit breaker was not closed.
     is_probe: bool,
     /// Whether a dependency has answered it.
@@ -338,8 +337,7 @@ impl Scheduler {
         work.running += 1;
         work.started_until = work.started_until.max(id.place.next());
         let is_probe = self.breaker.state() != BreakerState::Closed;
-        let mut running =
-            RunningTask { job: id, kind, started_at: now, is_probe, has_answer: false, timer: None };
+        let mut running = RunningTask { job: id, kind, is_probe, has_answer: false, timer: None };
         if let TaskKind::Handler(call) = kind {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
@@ -385,8 +383,7 @@ impl Scheduler {
 
     #[inline]
     pub(super) fn complete_task(&mut self, task: TaskId, outcome: TaskOutcome, now: Instant) {
-        let Some(RunningTask { job, kind, started_at, is_probe, has_answer, .. }) = self.end_task(task)
-        else {
+        let Some(RunningTask { job, kind, is_probe, has_answer, .. }) = self.end_task(task) else {
             return;
         };
         let Some((_, work)) = self.partitions.get_mut(job.reader.0) else { return };
@@ -414,8 +411,7 @@ impl Scheduler {
             }
             TaskOutcome::Written(Err(error)) => return self.handle_failed_write(job, error, now),
         }
-        let handler_time = (kind != TaskKind::DeadLetter).then(|| now - started_at);
-        if let Some(place) = work.finish(job.place, handler_time) {
+        if let Some(place) = work.finish(job.place) {
             self.queues.ready.push_untried(JobId { place, ..job });
         }
     }
@@ -604,8 +600,10 @@ impl Scheduler {
             {
                 if work.window.first() < work.started_until {
                     let offset = work.window.oldest().map(|job| job.record.offset);
-                    tracing::warn!(%partition, offset, "a record was not finished in time: it will be redelivered, together with all later \
-                         records");
+                    let redelivered = work.window.first().count_until(work.started_until);
+                    let finished = work.window.len() - work.unfinished;
+                    tracing::warn!(%partition, offset, "the drain ended at an unfinished record: {redelivered} records will be \
+                         redelivered, of which {finished} were already finished");
                 }
                 let Rules { commit_timeout, revoked_commit_timeout, .. } = self.rules;
                 let deadline = now + if work.is_revoked { revoked_commit_timeout } else { commit_timeout };

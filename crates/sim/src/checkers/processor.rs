@@ -65,7 +65,7 @@ fn dead_letters(history: &History) -> StoredLetters {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Waiting,
-    RunningSince(Duration),
+    Running,
     FailedAt(Duration),
     /// Its dependency has failed, and its backoff ends at this time.
     UnavailableUntil(Duration),
@@ -103,7 +103,7 @@ impl Work {
     }
 
     fn is_running(&self) -> bool {
-        matches!(self.progress, Progress::RunningSince(_))
+        self.progress == Progress::Running
     }
 }
 
@@ -133,7 +133,6 @@ struct ReaderSession {
 /// What decides whether a partition must get a slot.
 #[derive(Default)]
 struct Turn {
-    slowest_success: Duration,
     /// Whether a call has run into an outage since its last success.
     is_failing: bool,
     /// Set while an untried record certainly waits only for a slot. It has the partitions that have started one ahead of it.
@@ -152,24 +151,15 @@ impl ReaderSession {
     }
 
     /// Returns the unfinished records that the processor must have admitted, and whether each is the first of its lane.
-    ///
-    /// The bound for a key depends on the processor's estimate of a handler's time. That is at most a second, or the slowest success.
     fn admitted(&self, rules: &ProcessorRules) -> impl Iterator<Item = (&Work, bool)> {
-        let handler_time = (self.turn.slowest_success + SLACK).max(Duration::from_secs(1));
-        let (mut bytes, mut lanes, mut is_full) = (0, BTreeMap::new(), false);
+        let (mut bytes, mut lanes) = (0, BTreeSet::new());
         self.window.iter().take(rules.waiting_records).filter(|work| work.is_unfinished()).map_while(
             move |work| {
-                if is_full {
+                if bytes >= rules.waiting_bytes {
                     return None;
                 }
                 bytes += work.bytes;
-                let len = work
-                    .lane
-                    .map_or(1, |lane| *lanes.entry(lane).and_modify(|len| *len += 1).or_insert(1_u32));
-                let is_long =
-                    rules.order == Order::ByKey && len > 1 && handler_time * len > rules.drain_timeout / 3;
-                is_full = is_long || bytes >= rules.waiting_bytes;
-                Some((work, len == 1))
+                Some((work, work.lane.is_none_or(|lane| lanes.insert(lane))))
             },
         )
     }
@@ -406,7 +396,7 @@ impl<'a> Model<'a> {
         )?;
         session.highest_started = session.highest_started.max(Some(returned));
         let work = &mut session.window[index];
-        match std::mem::replace(&mut work.progress, Progress::RunningSince(event.at)) {
+        match std::mem::replace(&mut work.progress, Progress::Running) {
             Progress::Waiting => work.first_started_at = Some(event.at),
             Progress::FailedAt(at) => ensure(event.at >= at + rules.pause, "retried without its pause")?,
             Progress::UnavailableUntil(at) => ensure(event.at >= at, "retried without its pause")?,
@@ -468,14 +458,13 @@ impl<'a> Model<'a> {
         let is_drain_over = session.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
         let may_be_cancelled = is_aborted || session.lost_at.is_some() || is_drain_over;
         let work = &mut session.window[index];
-        let Progress::RunningSince(since) = work.progress else { return Err("ended without a start") };
+        ensure(work.is_running(), "ended without a start")?;
         let timeout_at = rules.handler_timeout.map(|timeout| work.own_work_since + timeout);
         ensure(rules.may_freeze || timeout_at.is_none_or(|due| at <= due + SLACK), "ran beyond its timeout")?;
         work.progress = match end {
             CallEnd::Succeeded => {
                 session.finish(index);
                 session.turn.is_failing = false;
-                session.turn.slowest_success = session.turn.slowest_success.max(at - since);
                 self.outages_in_a_row = 0;
                 return Ok(());
             }

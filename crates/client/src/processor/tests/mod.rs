@@ -20,7 +20,7 @@ use crate::error::{Error, ErrorCode, ErrorKind, Result};
 const PAUSE: Duration = Duration::from_secs(1);
 const DRAIN: Duration = Duration::from_secs(10);
 const COMMIT: Duration = Duration::from_secs(3);
-const LIMIT: WaitingLimit = WaitingLimit { records: 100, time_per_key: Duration::from_secs(3), bytes: 1_000 };
+const LIMIT: WaitingLimit = WaitingLimit { records: 100, bytes: 1_000 };
 
 fn rules() -> Rules {
     Rules {
@@ -233,14 +233,6 @@ fn processor_03_partition_is_not_polled_while_enough_records_are_ready() {
     assert!(!play.scheduler.wants_records(play.reader));
     play.succeed(&[0, 1]);
     assert!(play.scheduler.wants_records(play.reader));
-}
-
-#[test]
-fn processor_03_hot_key_keeps_the_drain_short() {
-    let mut play = Play::new(rules(), "abacadaeafag");
-    assert_eq!(play.running(), [0, 1, 3, 5], "offset 6 is the fourth record of its key");
-    play.succeed(&[0]);
-    assert_eq!(play.running(), [1, 2, 3, 5, 7]);
 }
 
 #[test]

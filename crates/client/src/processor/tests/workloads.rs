@@ -63,7 +63,7 @@ fn defaults(concurrency: usize, handler_timeout: Option<u64>) -> Rules {
         concurrency,
         retry: Backoff::exponential(Duration::from_millis(100)),
         handler_timeout: handler_timeout.map(Duration::from_millis),
-        waiting_limit: WaitingLimit::new(1_000, 16 << 20, DRAIN),
+        waiting_limit: WaitingLimit { records: 1_000, bytes: 16 << 20 },
         ..with_dead_letters()
     }
 }
@@ -548,17 +548,20 @@ fn processor_17_handler_is_not_repeated_while_its_output_waits() {
     assert_eq!((service.calls.len(), service.successes.len()), (200, 200));
 }
 
+/// With the first two patterns of keys, the queue of each key is short enough for a drain.
 #[test]
-fn processor_16_clean_shutdown_redelivers_nothing() {
-    let key_patterns: [fn(u64) -> u64; 4] = [
-        |index| if index.is_multiple_of(5) { 0 } else { index },
+fn processor_16_shutdown_redelivers_only_behind_a_long_queue_and_logs_the_number() {
+    let key_patterns: [fn(u64) -> u64; 5] = [
+        |index| index,
         |index| index / 3,
+        |index| if index.is_multiple_of(5) { 0 } else { index },
         |index| index / 40,
         |index| if index.is_multiple_of(2) { index % 60 } else { index },
     ];
     let generate = |rng: &mut SmallRng| {
         (rng.random_range(1..12), rng.random_range(100..=1_000), rng.random_range(1..20))
     };
+    let mut redelivered = 0;
     for case in cases((1, 200, 15), generate) {
         let (partitions, time, rounds) = case;
         for (pattern, key_of) in key_patterns.into_iter().enumerate() {
@@ -574,34 +577,37 @@ fn processor_16_clean_shutdown_redelivers_nothing() {
             service.run_until(time * rounds);
             let stopped_at = service.now;
             service.scheduler.stop(Ok(()), at(stopped_at));
-            service.run_until(FOR_EVER);
-            let committed = service.stored.values().sum::<i64>() as usize;
-            assert_eq!(committed, service.calls.len(), "{case:?}, pattern {pattern}");
-            assert!(service.now - stopped_at < 9_000, "{case:?}, pattern {pattern}");
+            let log = log_of(|| service.run_until(FOR_EVER));
+            let logged_sum = |after: &str| -> i64 {
+                let rests = log.iter().filter_map(|line| Some(line.split_once(after)?.1));
+                rests.map(|rest| rest.split(' ').next().unwrap().parse::<i64>().unwrap()).sum()
+            };
+            let started_until =
+                BTreeSet::from_iter(service.calls.iter().map(|call| (call.partition, call.offset + 1)));
+            let started_until = BTreeMap::from_iter(started_until).values().sum::<i64>();
+            let committed = service.stored.values().sum::<i64>();
+            let finished = i64::try_from(service.successes.len()).unwrap();
+            assert_eq!(
+                (logged_sum("unfinished record: "), logged_sum("of which ")),
+                (started_until - committed, finished - committed),
+                "{case:?}, pattern {pattern}"
+            );
+            assert!(pattern >= 2 || committed == started_until, "{case:?}, pattern {pattern}");
+            assert!(service.now - stopped_at <= 10_000, "{case:?}, pattern {pattern}");
+            redelivered += finished - committed;
         }
     }
+    assert!(redelivered > 0, "no case had a queue that was too long for its drain");
 }
 
-/// The slow key appears when the partition has seen only fast handlers. Above 280 ms, it must first work off its first 34 records.
+/// As with change data capture. The 1,000 waiting records have 50 keys, so 5,000 records take about 100 rounds of calls.
 #[test]
-fn processor_16_shutdown_redelivers_nothing_if_a_hot_key_is_slower_than_the_others() {
-    let generate = |rng: &mut SmallRng| {
-        (
-            rng.random_range(50..=1_000),
-            rng.random_range(1..50),
-            rng.random_range(2..10),
-            rng.random_range(0..5_000),
-        )
-    };
-    for case in cases((200, 20, 5, 500), generate) {
-        let (slow, fast, step, stops_at) = case;
-        let handler = |call: Call| vec![Wait(OwnWork, if call.key == 0 { slow } else { fast })];
-        let mut service = Service::new(defaults(100, None), handler);
-        service.produce(0, (1..5_000).map(|index| if index > 300 && index % step == 0 { 0 } else { index }));
-        service.run_until(stops_at + (34 * slow).saturating_sub(9_500));
-        service.scheduler.stop(Ok(()), service.instant());
-        service.run_until(FOR_EVER);
-        assert_eq!(service.stored[&0] as usize, service.calls.len(), "{case:?}");
+fn processor_03_twenty_records_in_a_row_for_each_key_use_fifty_slots() {
+    for time in cases(200, |rng| rng.random_range(20..2_000)) {
+        let mut service = Service::new(defaults(100, None), |_| vec![Wait(OwnWork, time)]);
+        service.produce(0, (0..5_000).map(|index| index / 20));
+        service.run_until(time * 110);
+        assert_eq!(service.successes.len(), 5_000, "{time}");
     }
 }
 
