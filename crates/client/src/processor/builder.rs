@@ -112,8 +112,8 @@ impl Processor {
     /// Sets how often a record is tried. The default is 5 attempts, with a backoff that starts at 100 ms. Later records with the same key
     /// wait meanwhile.
     ///
-    /// The failure of a [`dependency`](crate::dependency()) does not count as an attempt. It uses the same backoff, capped at 2 s, and the
-    /// circuit breaker limits its retries.
+    /// The failure of a [`dependency`](crate::dependency()) does not count as an attempt. It uses the same backoff, capped at 2 s. After 20
+    /// such failures in a row, the circuit breaker lets only four calls start each second, until one succeeds.
     pub fn retry(mut self, backoff: Backoff) -> Self {
         self.retry = backoff;
         self

@@ -8,7 +8,6 @@
 // chooses the record for a free slot, as far as the `CircuitBreaker` allows, and a `HandlerTimer` decides who is to blame for a timeout.
 
 mod builder;
-mod circuit_breaker;
 mod dead_letter;
 mod gauges;
 mod handler;

@@ -27,7 +27,7 @@ pub(super) struct Job {
     pub(super) record: ConsumerRecord,
     pub(super) admitted_at: Instant,
     pub(super) failures: u32,
-    /// The calls that have failed because a dependency was down. They use no attempts.
+    /// The most recent calls that have failed in a row because a dependency was down. They use no attempts.
     pub(super) outages: u32,
     /// Set when the record has exhausted its retries.
     pub(super) dead_letter: Option<Box<PendingDeadLetter>>,
@@ -158,13 +158,6 @@ impl PartitionWork {
             self.lanes.last_places.remove(&lane);
         }
         job.successor
-    }
-
-    /// Notes that an attempt for a record ran into an outage, and returns how many of its attempts have done so.
-    pub(super) fn note_outage(&mut self, place: Place) -> Option<u32> {
-        let job = self.window.get_mut(place)?;
-        job.outages = job.outages.saturating_add(1);
-        Some(job.outages)
     }
 
     /// Copies the records that have waited for some time, so that the bound in bytes limits their memory.

@@ -154,8 +154,9 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
         if let Some(result) = self.scheduler.result() {
             return Poll::Ready(result);
         }
-        has_more |= self.scheduler.has_ready_jobs() && self.control.handle.poll_readable(cx, now).is_ready();
-        if has_more || self.poll_timer(cx).is_ready() {
+        has_more |=
+            self.scheduler.has_ready_jobs(now) && self.control.handle.poll_readable(cx, now).is_ready();
+        if has_more || self.poll_timer(cx, now).is_ready() {
             cx.waker().wake_by_ref();
         }
         Poll::Pending
@@ -309,8 +310,8 @@ impl<F: Future<Output = TaskOutcome>> Run<F> {
     }
 
     /// Uses the timer of the consumer's thread, which works with any executor. A timer that is too early only costs a turn.
-    fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let due_at = self.scheduler.next_timeout();
+    fn poll_timer(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
+        let due_at = self.scheduler.next_timeout(now);
         if due_at < self.timer.as_ref().map_or(Instant::FAR_FUTURE, |(at, _)| *at) {
             let client = self.control.handle.consumer().client().clone();
             let timer = async move { client.until(due_at, pending()).await.unwrap_or(()) };

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
+use milena_core::consumer::processing::CircuitBreaker;
 use milena_core::time::Instant;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::circuit_breaker::{BreakerState, CircuitBreaker};
 use super::dead_letter::DeadLetter;
 use super::gauges::WorkCounts;
 use super::handler::HandlerError;
@@ -29,7 +29,7 @@ use crate::error::{Error, ErrorCode, ErrorKind, Result};
 const DEAD_LETTER_RETRY: Backoff = Backoff::exponential(Duration::from_millis(100)).attempts(u32::MAX);
 /// The pause before the last commit of a partition is sent again.
 const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
-/// The longest backoff after an outage. The circuit breaker limits these retries, and a longer backoff would only delay the recovery.
+/// The longest backoff after an outage. The circuit breaker protects the dependency, so a longer backoff would only delay the recovery.
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// A task in work. Its index is used again when it has completed, or after [`Action::Cancel`].
@@ -96,10 +96,6 @@ enum TaskKind {
 struct RunningTask {
     job: JobId,
     kind: TaskKind,
-    /// Whether it has started while the circuit breaker was not closed.
-    is_probe: bool,
-    /// Whether a dependency has answered it.
-    has_answer: bool,
     /// None if the task has no timeout.
     timer: Option<HandlerTimer>,
 }
@@ -182,7 +178,7 @@ impl Scheduler {
             commits: CommitSchedule { is_in_flight: false, due_at },
             actions: VecDeque::new(),
             ending: None,
-            breaker: CircuitBreaker::new(concurrency),
+            breaker: CircuitBreaker::default(),
             totals: WorkCounts::default(),
             rng: SmallRng::seed_from_u64(seed),
         }
@@ -297,8 +293,9 @@ impl Scheduler {
 /// Tasks.
 impl Scheduler {
     /// Whether [`next_task`](Self::next_task) may have a task.
-    pub(super) fn has_ready_jobs(&self) -> bool {
-        !self.queues.dead_letters.is_empty() || self.queues.ready.peek(&self.breaker).is_some()
+    pub(super) fn has_ready_jobs(&self, now: Instant) -> bool {
+        !self.queues.dead_letters.is_empty()
+            || (now >= self.breaker.next_call_at() && self.queues.ready.peek().is_some())
     }
 
     /// Returns the next task that the caller must start now.
@@ -309,16 +306,15 @@ impl Scheduler {
                 return Some(started);
             }
         }
-        loop {
-            let call = self.queues.ready.peek(&self.breaker)?;
-            let job = self.queues.ready.pop(call, self.breaker.state())?;
+        while now >= self.breaker.next_call_at() {
+            let call = self.queues.ready.peek()?;
+            let job = self.queues.ready.pop(call)?;
             if let Some(started) = self.start_task(job, TaskKind::Handler(call.kind), now) {
-                if call.is_limited() {
-                    self.breaker.note_limited_call(now);
-                }
+                self.breaker.note_call(now);
                 return Some(started);
             }
         }
+        None
     }
 
     /// Returns None if the drain of the partition leaves the record to the next owner.
@@ -336,8 +332,7 @@ impl Scheduler {
         };
         work.running += 1;
         work.started_until = work.started_until.max(id.place.next());
-        let is_probe = self.breaker.state() != BreakerState::Closed;
-        let mut running = RunningTask { job: id, kind, is_probe, has_answer: false, timer: None };
+        let mut running = RunningTask { job: id, kind, timer: None };
         if let TaskKind::Handler(call) = kind {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
@@ -360,7 +355,6 @@ impl Scheduler {
     ) {
         let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
         let Some(task) = slots.get_mut(task.0) else { return blocked.note_poll(poll) };
-        task.has_answer |= call_end == Some(CallEnd::Answer);
         if let Some(timeout) = self.rules.handler_timeout
             && let Some(timer) = &mut task.timer
         {
@@ -383,32 +377,20 @@ impl Scheduler {
 
     #[inline]
     pub(super) fn complete_task(&mut self, task: TaskId, outcome: TaskOutcome, now: Instant) {
-        let Some(RunningTask { job, kind, is_probe, has_answer, .. }) = self.end_task(task) else {
+        let Some(RunningTask { job, .. }) = self.end_task(task) else {
             return;
         };
         let Some((_, work)) = self.partitions.get_mut(job.reader.0) else { return };
         match outcome {
             TaskOutcome::Handled(Ok(())) => {
                 self.totals.successes += 1;
-                if is_probe && has_answer {
-                    self.breaker.note_answered_probe();
-                }
-                self.breaker.note_success(kind == TaskKind::Handler(CallKind::AfterOutage), now);
-                self.queues.ready.set_failing(job.reader, false);
+                self.breaker.note_success();
             }
             TaskOutcome::Written(Ok(())) => self.totals.dead_letters += 1,
             TaskOutcome::Handled(Err(error)) if error.is_unavailable() => {
                 return self.handle_outage(job, &error, now);
             }
-            TaskOutcome::Handled(Err(error)) => {
-                // This record hit an outage earlier and has now got past it, so the dependency is back. The failure of any other record
-                // proves nothing, because it may fail before it makes a call.
-                if kind == TaskKind::Handler(CallKind::AfterOutage) {
-                    self.breaker.note_success(true, now);
-                    self.queues.ready.set_failing(job.reader, false);
-                }
-                return self.handle_failure(job, &error, now);
-            }
+            TaskOutcome::Handled(Err(error)) => return self.handle_failure(job, &error, now),
             TaskOutcome::Written(Err(error)) => return self.handle_failed_write(job, error, now),
         }
         if let Some(place) = work.finish(job.place) {
@@ -418,24 +400,30 @@ impl Scheduler {
 
     #[cold]
     fn handle_outage(&mut self, id: JobId, error: &HandlerError, now: Instant) {
-        let Some(outages) = self.work(id.reader).and_then(|work| work.note_outage(id.place)) else { return };
+        let Some(job) = self.work(id.reader).and_then(|work| work.window.get_mut(id.place)) else { return };
+        job.outages = job.outages.saturating_add(1);
+        let outages = job.outages;
         self.breaker.note_outage(error, now);
-        self.queues.ready.set_failing(id.reader, true);
         let pause =
             self.rules.retry.attempts(u32::MAX).pause_after(outages, &mut self.rng).unwrap_or_default();
-        self.delay(id, TaskKind::Handler(CallKind::AfterOutage), now + pause.min(OUTAGE_BACKOFF_MAX));
+        self.delay(id, TaskKind::Handler(CallKind::Retry), now + pause.min(OUTAGE_BACKOFF_MAX));
     }
 
     #[cold]
     fn handle_failure(&mut self, id: JobId, error: &HandlerError, now: Instant) {
         let Some((partition, work)) = self.partitions.get_mut(id.reader.0) else { return };
         let Some(job) = work.window.get_mut(id.place) else { return };
+        // If this record hit an outage last time and has now got past it, the dependency is back. The failure of any other record proves
+        // nothing, because it may fail before it makes a call.
+        if std::mem::take(&mut job.outages) > 0 {
+            self.breaker.note_success();
+        }
         job.failures = job.failures.saturating_add(1);
         let (offset, attempts) = (job.record.offset, job.failures);
         let can_retry = !error.is_permanent() && !error.is_of_ended_producer();
         if let Some(pause) = self.rules.retry.pause_after(attempts, &mut self.rng).filter(|_| can_retry) {
             tracing::info!(%partition, offset, attempts, %error, "a handler failed: retrying in {pause:?}");
-            return self.delay(id, TaskKind::Handler(CallKind::AfterFailure), now + pause);
+            return self.delay(id, TaskKind::Handler(CallKind::Retry), now + pause);
         }
         let reason = match &self.rules.dead_letter_topic {
             // If the dead letters have a producer of their own, the whole input would otherwise end up in their topic.
@@ -495,15 +483,12 @@ impl Scheduler {
     pub(super) fn advance(&mut self, now: Instant) {
         self.tasks.blocked.note_turn();
         self.time_out_handlers(now);
-        self.breaker.advance(now);
         while let Some(&Reverse((at, id, next))) = self.queues.delayed.peek()
             && at <= now
         {
             self.queues.delayed.pop();
-            let job = self.work(id.reader).and_then(|work| work.window.get_mut(id.place));
-            let outages = job.map_or(0, |job| job.outages);
             match next {
-                TaskKind::Handler(call) => self.queues.ready.push_retry(id, call, outages),
+                TaskKind::Handler(_) => self.queues.ready.push_retry(id),
                 TaskKind::DeadLetter => self.queues.dead_letters.push_back(id),
             }
         }
@@ -669,22 +654,22 @@ impl Scheduler {
     }
 
     /// Returns when [`advance`](Self::advance) must be called at the latest.
-    pub(super) fn next_timeout(&self) -> Instant {
+    pub(super) fn next_timeout(&self, now: Instant) -> Instant {
         let deadlines = self.partitions.iter().filter_map(|(_, work)| match work.phase {
             WorkPhase::Draining { deadline, .. } => Some(deadline),
             WorkPhase::Committing { send_at, deadline } => Some(send_at.min(deadline)),
             WorkPhase::Reading | WorkPhase::Done => None,
         });
         let retry_at = self.queues.delayed.peek().map(|Reverse((at, ..))| *at);
-        let limited_call_at = self.breaker.next_timeout().filter(|_| !self.queues.ready.is_empty());
+        let probe_at = Some(self.breaker.next_call_at()).filter(|at| *at > now);
         deadlines
             .chain(retry_at)
-            .chain(limited_call_at)
+            .chain(probe_at)
             .fold(self.tasks.first_timeout_at.min(self.commit_at()), Instant::min)
     }
 
     pub(super) fn is_breaker_open(&self) -> bool {
-        self.breaker.state() == BreakerState::Open
+        self.breaker.is_open()
     }
 
     pub(super) fn counts(&self) -> WorkCounts {

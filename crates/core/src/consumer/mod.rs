@@ -20,6 +20,7 @@ mod missing_topics;
 mod offset_query;
 mod offsets_manager;
 mod partition_offsets;
+pub mod processing;
 pub mod share;
 mod start_at;
 mod subscription_state;

@@ -127,14 +127,6 @@ struct ReaderSession {
     has_jumped: bool,
     lost_at: Option<Duration>,
     is_released: bool,
-    turn: Turn,
-}
-
-/// What decides whether a partition must get a slot.
-#[derive(Default)]
-struct Turn {
-    /// Whether a call has run into an outage since its last success.
-    is_failing: bool,
     /// Set while an untried record certainly waits only for a slot. It has the partitions that have started one ahead of it.
     overtaken_by: Option<BTreeSet<Partition>>,
 }
@@ -196,7 +188,10 @@ struct Model<'a> {
     given_up: BTreeMap<(Partition, i64), bool>,
     stepped_at: Duration,
     started_at: Duration,
+    /// The outages since the last success. The second number leaves out the calls that were dropped, and ends at any other failure too,
+    /// so the breaker's own count lies between the two.
     outages_in_a_row: usize,
+    certain_outages_in_a_row: usize,
     gave_up_at: Option<Duration>,
     is_stopping: bool,
     is_aborted: bool,
@@ -222,6 +217,7 @@ impl<'a> Model<'a> {
             stepped_at: Duration::ZERO,
             started_at: Duration::ZERO,
             outages_in_a_row: 0,
+            certain_outages_in_a_row: 0,
             gave_up_at: None,
             is_stopping: false,
             is_aborted: false,
@@ -386,6 +382,9 @@ impl<'a> Model<'a> {
         let rules = self.rules;
         self.counts.in_work += 1;
         ensure(self.counts.in_work <= rules.concurrency, "too many handlers")?;
+        let is_probe_due = event.at + SLACK >= self.started_at + PROBE_INTERVAL;
+        let is_breaker_open = self.certain_outages_in_a_row >= OUTAGES_IN_A_ROW;
+        ensure(!is_breaker_open || is_probe_due, "called too often while the circuit breaker was open")?;
         let (session, index) = self.find(event.partition, returned)?;
         ensure(session.lost_at.is_none(), "started after the loss of its partition")?;
         ensure(session.is_first_of_lane(index), "started out of order")?;
@@ -415,9 +414,9 @@ impl<'a> Model<'a> {
         if at <= self.stepped_at + SLACK || self.rules.may_freeze {
             return;
         }
-        for session in self.sessions.values_mut().filter(|session| session.turn.overtaken_by.is_none()) {
+        for session in self.sessions.values_mut().filter(|session| session.overtaken_by.is_none()) {
             if session.has_ready(&self.rules, |progress| progress == Progress::Waiting) {
-                session.turn.overtaken_by = Some(BTreeSet::new());
+                session.overtaken_by = Some(BTreeSet::new());
             }
         }
     }
@@ -428,7 +427,7 @@ impl<'a> Model<'a> {
         // A record that ends the run begins the drains at once, but the processor reports that only after its turn.
         let may_be_stopping = self.gave_up_at == Some(self.stepped_at);
         let is_waiting = |session: &ReaderSession| {
-            session.turn.overtaken_by.is_some() && session.draining_since.is_none() && !may_be_stopping
+            session.overtaken_by.is_some() && session.draining_since.is_none() && !may_be_stopping
         };
         if is_retry {
             let all = self.sessions.values().flat_map(|session| &session.window);
@@ -437,14 +436,10 @@ impl<'a> Model<'a> {
                 || retries.count() <= (self.rules.concurrency / 2).max(1);
             return ensure(is_fair, "gave retries more than half of the slots");
         }
-        self.sessions.entry(started).or_default().turn.overtaken_by = None;
+        self.sessions.entry(started).or_default().overtaken_by = None;
         for session in self.sessions.values_mut().filter(|session| is_waiting(session)) {
-            let is_held_by_breaker = session.turn.is_failing && self.outages_in_a_row >= OUTAGES_IN_A_ROW;
             let has_slot = session.window.iter().any(|work| work.is_running() && work.calls == 1);
-            if !is_held_by_breaker
-                && !has_slot
-                && let Some(others) = &mut session.turn.overtaken_by
-            {
+            if !has_slot && let Some(others) = &mut session.overtaken_by {
                 ensure(others.insert(started), "passed over a partition twice")?;
             }
         }
@@ -454,6 +449,11 @@ impl<'a> Model<'a> {
     fn end(&mut self, event: &ConsumerEvent, returned: EventId, end: CallEnd) -> Judgement {
         let (rules, at, is_aborted) = (self.rules, event.at, self.is_aborted);
         self.counts.in_work -= 1;
+        match end {
+            CallEnd::Unavailable => self.certain_outages_in_a_row += 1,
+            CallEnd::DroppedInDependency => {}
+            _ => self.certain_outages_in_a_row = 0,
+        }
         let (session, index) = self.find(event.partition, returned)?;
         let is_drain_over = session.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
         let may_be_cancelled = is_aborted || session.lost_at.is_some() || is_drain_over;
@@ -464,7 +464,6 @@ impl<'a> Model<'a> {
         work.progress = match end {
             CallEnd::Succeeded => {
                 session.finish(index);
-                session.turn.is_failing = false;
                 self.outages_in_a_row = 0;
                 return Ok(());
             }
@@ -475,7 +474,6 @@ impl<'a> Model<'a> {
             CallEnd::Unavailable | CallEnd::DroppedInDependency => {
                 work.outages += 1;
                 work.progress = Progress::UnavailableUntil(at + rules.pause.min(OUTAGE_BACKOFF_MAX));
-                session.turn.is_failing = true;
                 self.outages_in_a_row += 1;
                 return Ok(());
             }
@@ -587,7 +585,7 @@ impl<'a> Model<'a> {
         }
         let is_due = |progress| match progress {
             Progress::FailedAt(failed_at) => at > failed_at + rules.pause + SLACK,
-            Progress::UnavailableUntil(until) => is_probe_due && at > until + SLACK,
+            Progress::UnavailableUntil(until) => at > until + SLACK,
             progress => progress == Progress::Waiting,
         };
         ensure(

@@ -110,7 +110,8 @@ impl Play {
 
     /// Lets the time pass until the scheduler's timeout, and returns how long that was.
     fn wait(&mut self) -> Duration {
-        let before = std::mem::replace(&mut self.now, self.scheduler.next_timeout());
+        let before = self.now;
+        self.now = self.scheduler.next_timeout(before);
         self.turn();
         self.now - before
     }

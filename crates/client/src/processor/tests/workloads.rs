@@ -105,7 +105,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 return;
             }
             if !has_more {
-                let timeout = self.scheduler.next_timeout().min(at(end)) - Instant::ORIGIN;
+                let timeout = self.scheduler.next_timeout(self.instant()).min(at(end)) - Instant::ORIGIN;
                 let wake_at = self.running.keys().next().map_or(end, |(wake_at, _)| *wake_at);
                 self.now = wake_at.min(timeout.as_nanos().div_ceil(1_000_000) as u64).max(self.now);
             }
@@ -162,7 +162,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 Action::Poll(_) | Action::Release(_) => {}
             }
         }
-        self.fetch() || has_committed || self.scheduler.has_ready_jobs()
+        self.fetch() || has_committed || self.scheduler.has_ready_jobs(now)
     }
 
     fn fetch(&mut self) -> bool {
@@ -238,8 +238,9 @@ fn cases<T>(first: T, generate: impl Fn(&mut SmallRng) -> T) -> impl Iterator<It
     std::iter::once(first).chain(SEEDS.map(move |seed| generate(&mut SmallRng::seed_from_u64(seed))))
 }
 
+/// The timeouts open the circuit breaker. Its calls, one every 250 ms, then go to the first calls and the retries of each partition in turn.
 #[test]
-fn processor_14_healthy_records_wait_for_one_timeout_beside_hanging_partitions() {
+fn processor_14_healthy_records_wait_for_one_timeout_and_their_turn_beside_hanging_partitions() {
     for case in cases((100, 1, 5_000), |rng| {
         (rng.random_range(8..120), rng.random_range(1..5), rng.random_range(500..6_000))
     }) {
@@ -256,7 +257,7 @@ fn processor_14_healthy_records_wait_for_one_timeout_beside_hanging_partitions()
         assert_eq!(service.successes.len(), 450, "{case:?}");
         let longest_wait =
             service.successes.iter().map(|call| call.started_at - call.key * 200).max().unwrap();
-        assert!(longest_wait <= timeout + 300, "{case:?}: {longest_wait}");
+        assert!(longest_wait <= timeout + 250 * (2 * hanging as u64 + 1), "{case:?}: {longest_wait}");
     }
 }
 
@@ -299,69 +300,57 @@ fn processor_15_dead_database_gets_few_calls_and_full_speed_returns() {
     }
 }
 
+/// Plays the rule of the book beside the scheduler. Each call ends at once, and fails if its tenant is down.
 #[test]
-fn processor_15_dead_tenant_stops_no_other_and_its_retries_are_limited() {
-    for case in
-        cases((1, 2, 200), |rng| (rng.random_range(1..4), rng.random_range(2..6), rng.random_range(6..300)))
-    {
-        let (partitions, tenants, keys) = case;
-        let is_dead = |call: &Call| call.key.is_multiple_of(tenants) && call.started_at < 20_000;
-        let mut service = Service::new(defaults(20, None), |call| {
-            vec![if is_dead(&call) { Outage } else { Wait(Dependency, 50) }]
-        });
-        for index in 0..400 {
-            (0..partitions).for_each(|partition| service.produce(partition, [index % keys]));
-            service.run_until((index + 1) * 50);
-        }
-        assert!(service.successes.len() >= 190 * partitions && !service.has_opened, "{case:?}");
-        assert!(service.successes.iter().all(|call| call.started_at == call.offset as u64 * 50), "{case:?}");
-        assert!(service.scheduler.counts().retries <= 200, "{case:?}");
-        service.run_until(25_000);
-        assert_eq!(service.successes.len(), 400 * partitions, "{case:?}");
-    }
-}
-
-#[test]
-fn processor_15_probes_find_a_healthy_record_behind_failing_ones() {
-    let mut service =
-        Service::new(defaults(10, None), |call| if call.key < 400 { vec![Outage] } else { vec![] });
-    service.produce(0, 0..400);
-    service.run_until(5_000);
-    let tried = BTreeSet::from_iter(service.calls.iter().map(|call| call.key));
-    assert!(service.has_opened && tried.len() + 3 >= service.calls.len());
-    service.produce(0, [400]);
-    service.run_until(7_000);
-    assert_eq!(service.successes.len(), 1);
-}
-
-#[test]
-fn processor_15_healthy_run_among_the_records_of_a_dead_tenant_is_finished() {
+fn processor_15_calls_are_limited_exactly_while_the_last_twenty_have_failed() {
     let generate =
-        |rng: &mut SmallRng| (rng.random_range(1..4), rng.random_range(50..800), rng.random_range(0..50));
-    for case in cases((1, 400, 0), generate) {
-        let (partitions, first, time) = case;
-        let handler = |call: Call| {
-            vec![
-                Wait(Dependency, time),
-                if (first..first + 100).contains(&call.key) { Answer } else { Outage },
-            ]
-        };
-        let mut service = Service::new(defaults(100, None), handler);
-        (0..partitions).for_each(|partition| service.produce(partition, 0..900));
-        service.run_until(8_000 * partitions as u64);
-        assert_eq!(service.successes.len(), 100 * partitions, "{case:?}");
+        |rng: &mut SmallRng| (rng.random_range(1..4), rng.random_range(2..60), rng.random_range(100..900));
+    for case in cases((1, 30, 900), generate) {
+        let (partitions, healthy_step, records) = case;
+        let is_down = |call: &Call| !call.key.is_multiple_of(healthy_step) && call.started_at < 20_000;
+        let mut service =
+            Service::new(
+                defaults(100, None),
+                |call| if is_down(&call) { vec![Outage] } else { vec![Answer] },
+            );
+        (0..partitions).for_each(|partition| service.produce(partition, 1..=records));
+        service.run_until(23_000);
+        let mut outages_in_a_row = 0;
+        for pair in service.calls.windows(2) {
+            outages_in_a_row = if is_down(&pair[0]) { outages_in_a_row + 1 } else { 0 };
+            if outages_in_a_row >= 20 {
+                assert_eq!(pair[1].started_at, pair[0].started_at + 250, "{case:?}");
+            }
+        }
+        assert!(service.has_opened, "{case:?}");
+        assert_eq!(service.successes.len(), partitions * records as usize, "{case:?}");
     }
 }
 
+/// A record that starts far ahead would keep a drain busy long after the outage.
 #[test]
-fn processor_15_single_healthy_records_among_those_of_a_dead_tenant_are_finished() {
-    for step in cases(30, |rng| rng.random_range(21..50)) {
-        let handler = |call: Call| vec![if call.key.is_multiple_of(step) { Answer } else { Outage }];
-        let mut service = Service::new(defaults(100, None), handler);
-        service.produce(0, 1..=900);
-        service.run_until(step * 1_000);
-        assert_eq!(service.successes.len() as u64, 900 / step, "{step}");
-    }
+fn processor_15_open_breaker_starts_new_records_in_the_order_of_their_offsets() {
+    let mut service = Service::new(defaults(10, None), |_| vec![Outage]);
+    service.produce(0, 0..400);
+    service.run_until(20_000);
+    let tried = BTreeSet::from_iter(service.calls.iter().map(|call| call.offset));
+    assert!(service.has_opened && tried.len() > 40, "{tried:?}");
+    assert_eq!(tried, (0..).take(tried.len()).collect());
+}
+
+#[test]
+fn processor_15_dead_tenant_causes_two_log_lines_a_minute() {
+    let mut service = Service::new(defaults(20, None), |call| {
+        vec![if call.key.is_multiple_of(2) { Outage } else { Answer }]
+    });
+    let log = log_of(|| {
+        for key in 0..500 {
+            service.produce(0, [key]);
+            service.run_until((key + 1) * 100);
+        }
+    });
+    assert!(service.has_opened && service.successes.len() > 20, "{}", service.successes.len());
+    assert_eq!(log.len(), 2, "{log:?}");
 }
 
 /// The probe that ends one outage must not leave the database unprotected in the next.
