@@ -123,7 +123,7 @@ impl Processor {
     ///
     /// Only a timeout in the handler's own work counts as an attempt. Time spent waiting for a [`dependency`](crate::dependency()) or a
     /// schema registry is measured by a second clock with the same limit. When that clock runs out, the record is retried without using up
-    /// an attempt. During a retry, each answer from the dependency resets the second clock. Both clocks stop while the handler waits for a
+    /// an attempt. Each answer from the dependency resets the second clock. Both clocks stop while the handler waits for a
     /// [`Producer`], which has its own timeouts, and while other handlers block the thread.
     ///
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.

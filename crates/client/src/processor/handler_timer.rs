@@ -3,10 +3,8 @@
 //! A handler has two clocks, and is dropped when one of them reaches the `handler_timeout`. One runs during its own work, and only that
 //! one uses an attempt. The other runs during its calls to dependencies.
 //!
-//! Suppose that the timeout is 1 s, and a record needs five calls of 300 ms. The first try is dropped after 1 s, because hanging first
-//! tries could otherwise occupy all handler slots. If the retries were dropped too, the record would never finish, so in a retry each
-//! answer resets the dependency's clock. A bad record that loops over healthy calls looks the same at first. Only the number of its calls
-//! gives it away: see [`ANSWERS_MAX`].
+//! Each answer resets the dependency's clock, so the timeout applies to each call. Suppose that it is 1 s, and a record needs five calls of
+//! 300 ms. If their sum counted, every try would be dropped as an outage, and the record would never finish.
 //!
 //! Two kinds of time do not count at all:
 //!
@@ -21,11 +19,9 @@ use std::time::Duration;
 
 use milena_core::time::Instant;
 
+use super::handler::HandlerError;
 use crate::dependency::{CallEnd, WaitCause};
 
-/// After this many completed dependency calls, a handler is assumed to be in an endless loop, and its further calls count as its own work.
-/// The number is high, because a slow database could turn a good record that needs more calls into a dead letter.
-const ANSWERS_MAX: u32 = 1_000;
 /// A poll that takes this long counts as blocking the thread. A shorter one is ordinary work, and causes no warning.
 const BLOCKING_POLL: Duration = Duration::from_micros(50);
 /// How many turns per handler slot may pass before a busy thread no longer explains a handler's silence. Handlers are polled in the order
@@ -97,9 +93,6 @@ impl BlockedTime {
 pub(super) struct HandlerTimer {
     own_time: Duration,
     dependency_time: Duration,
-    is_retry: bool,
-    /// The polls in which a dependency has answered.
-    answers: u32,
     waits_for: WaitCause,
     polled_at: Instant,
     /// The total of [`BlockedTime`] at `polled_at`.
@@ -110,12 +103,10 @@ pub(super) struct HandlerTimer {
 }
 
 impl HandlerTimer {
-    pub(super) fn start(is_retry: bool, now: Instant, blocked: &BlockedTime) -> Self {
+    pub(super) fn start(now: Instant, blocked: &BlockedTime) -> Self {
         Self {
             own_time: Duration::ZERO,
             dependency_time: Duration::ZERO,
-            is_retry,
-            answers: 0,
             waits_for: WaitCause::OwnWork,
             polled_at: now,
             blocked_before: blocked.total,
@@ -132,9 +123,8 @@ impl HandlerTimer {
         waits_for: WaitCause,
         blocked: &mut BlockedTime,
     ) {
-        let is_looping = self.answers >= ANSWERS_MAX;
         // If a call begins or ends within a poll, either that call or the handler may have blocked the thread. So neither is charged.
-        let is_poll_charged = is_looping || (call_end.is_none() && waits_for == self.waits_for);
+        let is_poll_charged = call_end.is_none() && waits_for == self.waits_for;
         let counts_until = if is_poll_charged { poll.end } else { poll.start };
         let time = counts_until - self.counts_from(blocked).min(poll.start);
         match self.waits_for {
@@ -143,12 +133,7 @@ impl HandlerTimer {
             WaitCause::Producer => {}
         }
         if call_end == Some(CallEnd::Answer) {
-            if is_looping {
-                self.own_time += std::mem::take(&mut self.dependency_time);
-            } else if self.is_retry {
-                self.dependency_time = Duration::ZERO;
-            }
-            self.answers = self.answers.saturating_add(1);
+            self.dependency_time = Duration::ZERO;
         }
         blocked.note_poll(poll);
         self.waits_for = waits_for;
@@ -173,7 +158,7 @@ impl HandlerTimer {
     }
 
     pub(super) fn timeout_at(&self, timeout: Duration, blocked: &BlockedTime) -> Instant {
-        let used = match self.running_clock(timeout) {
+        let used = match self.waits_for {
             WaitCause::OwnWork => self.own_time,
             WaitCause::Dependency => self.dependency_time,
             WaitCause::Producer => return Instant::FAR_FUTURE,
@@ -189,14 +174,12 @@ impl HandlerTimer {
         }
     }
 
-    /// Returns the clock that decides the next timeout.
-    pub(super) fn running_clock(&self, timeout: Duration) -> WaitCause {
+    /// Returns the error for a handler that is dropped at its timeout.
+    pub(super) fn timeout_error(&self, timeout: Duration) -> HandlerError {
+        let text = format!("the handler timed out after {timeout:?}");
         match self.waits_for {
-            // A loop may go from one call straight to the next, and never be seen at its own work.
-            WaitCause::Dependency if self.answers > ANSWERS_MAX && self.own_time >= timeout => {
-                WaitCause::OwnWork
-            }
-            cause => cause,
+            WaitCause::Dependency => HandlerError::unavailable(text),
+            WaitCause::OwnWork | WaitCause::Producer => HandlerError::retriable(text),
         }
     }
 }

@@ -337,7 +337,7 @@ impl Scheduler {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
             if let Some(timeout) = self.rules.handler_timeout {
-                running.timer = Some(HandlerTimer::start(call != CallKind::First, now, &self.tasks.blocked));
+                running.timer = Some(HandlerTimer::start(now, &self.tasks.blocked));
                 self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(now + timeout);
             }
         }
@@ -538,12 +538,7 @@ impl Scheduler {
                 continue;
             }
             self.actions.push_back(Action::Cancel(id));
-            let text = format!("the handler timed out after {timeout:?}");
-            let error = if timer.running_clock(timeout) == WaitCause::Dependency {
-                HandlerError::unavailable(text)
-            } else {
-                HandlerError::retriable(text)
-            };
+            let error = timer.timeout_error(timeout);
             self.complete_task(id, TaskOutcome::Handled(Err(error)), now);
         }
     }

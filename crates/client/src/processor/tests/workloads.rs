@@ -461,18 +461,22 @@ fn processor_13_good_record_succeeds_if_each_of_its_calls_is_answered() {
         let mut service = Service::new(Rules { retry: rules.retry.attempts(1), ..rules }, |_| steps.clone());
         service.produce(0, [0]);
         service.run_until(200_000);
-        assert!(service.successes.len() == 1 && service.calls.len() <= 2, "{steps:?}");
+        assert!(service.successes.len() == 1 && service.calls.len() == 1, "{steps:?}");
     }
 }
 
 #[test]
-fn processor_13_loop_over_healthy_calls_makes_a_dead_letter() {
+fn processor_13_record_with_thousands_of_slow_calls_is_no_dead_letter() {
     for time in [2, 10, 999] {
         for round in [&[Wait(Dependency, time), Answer][..], &[Block(time), Answer, Wait(OwnWork, 0)]] {
             let mut service = Service::new(defaults(10, Some(1_000)), |_| round.repeat(3_000));
             service.produce(0, [0]);
             service.run_until(5_100 * time + 10_000);
-            assert_eq!(service.scheduler.counts().dead_letters, 1, "{round:?}");
+            assert_eq!(
+                (service.successes.len(), service.scheduler.counts().dead_letters),
+                (1, 0),
+                "{round:?}"
+            );
         }
     }
 }
