@@ -1,37 +1,28 @@
 //! [`Processor`]: collects the settings, and runs the handler.
 
 use std::future::pending;
-use std::sync::Arc;
 use std::time::Duration;
 
-use milena_core::config::Acks;
 use milena_core::consumer::Handling;
 
 use super::dead_letter::DeadLetterTopic;
 use super::handler::{self, HandlerError};
 #[cfg(feature = "simulation")]
-use super::observer::{ProcessorEvent, ProcessorObserver};
+use super::observer::ProcessorObserver;
 use super::rules::{Backoff, Order, Rules, WaitingLimit};
 use super::run::Run;
 use super::scheduler::{Scheduler, Task, TaskOutcome};
+use super::settings::{self, HandlerSettings};
 use crate::consumer::group::{GroupConsumer, GroupControl, WithoutCommits};
 use crate::consumer::records::ConsumerRecord;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::producer::client::Producer;
 
 const CONCURRENCY: usize = 100;
-const RETRY: Backoff = Backoff::exponential(Duration::from_millis(100));
 /// By default, a partition may have this many waiting records for each concurrent handler.
 const WAITING_PER_HANDLER: usize = 10;
 const WAITING_RECORDS_MIN: usize = 1_000;
 const WAITING_BYTES: usize = 16 << 20;
-/// The default drain timeout. Together with the next two timeouts, it fits into the 30 s that Kubernetes allows for a shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The parts of the rebalance timeout for the drain and for its commit. A member may need the other half to notice the rebalance.
-const DRAIN_SHARE: u32 = 3;
-const COMMIT_SHARE: u32 = 6;
 
 impl GroupConsumer {
     /// Runs a handler for each record, concurrently and in this order. Needs the feature `processor`.
@@ -58,14 +49,9 @@ impl GroupConsumer {
             consumer: self,
             order,
             concurrency: CONCURRENCY,
-            retry: RETRY,
-            handler_timeout: None,
             waiting_records: None,
             waiting_bytes: WAITING_BYTES,
-            dead_letters: None,
-            drain_timeout: None,
-            #[cfg(feature = "simulation")]
-            observer: ProcessorObserver::default(),
+            settings: HandlerSettings::new(),
         }
     }
 }
@@ -80,14 +66,9 @@ pub struct Processor {
     consumer: GroupConsumer,
     order: Order,
     concurrency: usize,
-    retry: Backoff,
-    handler_timeout: Option<Duration>,
     waiting_records: Option<usize>,
     waiting_bytes: usize,
-    dead_letters: Option<DeadLetterTopic>,
-    drain_timeout: Option<Duration>,
-    #[cfg(feature = "simulation")]
-    observer: ProcessorObserver,
+    settings: HandlerSettings,
 }
 
 impl Processor {
@@ -115,7 +96,7 @@ impl Processor {
     /// The failure of a [`dependency`](crate::dependency()) does not count as an attempt. It uses the same backoff, capped at 2 s. After 20
     /// such failures in a row, the circuit breaker lets only four calls start each second, until one succeeds.
     pub fn retry(mut self, backoff: Backoff) -> Self {
-        self.retry = backoff;
+        self.settings.retry = backoff;
         self
     }
 
@@ -128,7 +109,7 @@ impl Processor {
     ///
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
-        self.handler_timeout = Some(timeout);
+        self.settings.handler_timeout = Some(timeout);
         self
     }
 
@@ -139,8 +120,7 @@ impl Processor {
     /// `milena replay`. While it cannot be written, later records with the same key wait. The producer's `max.request.size` does not apply
     /// to it, but the topic's `max.message.bytes` does.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
-        self.dead_letters =
-            Some(DeadLetterTopic { producer: producer.without_record_size_limit(), name: topic.into() });
+        self.settings.dead_letters = Some(DeadLetterTopic::new(producer, topic));
         self
     }
 
@@ -166,7 +146,7 @@ impl Processor {
     /// The records of a key run one after the other, so a long queue for one key may not finish in time. Its unfinished records and all
     /// later ones of the partition are then redelivered, and a warning says how many that concerns.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
-        self.drain_timeout = Some(timeout);
+        self.settings.drain_timeout = Some(timeout);
         self
     }
 
@@ -174,7 +154,7 @@ impl Processor {
     #[cfg(feature = "simulation")]
     #[doc(hidden)]
     pub fn observer(mut self, observer: ProcessorObserver) -> Self {
-        self.observer = observer;
+        self.settings.observer = observer;
         self
     }
 
@@ -216,109 +196,47 @@ impl Processor {
         F: Future<Output = Result<(), HandlerError>>,
     {
         let control = self.consumer.control();
-        control.clock.process.check()?;
         let scheduler = Scheduler::new(self.rules()?, control.clock.machine.random_seed());
-        let group_id = control.group_metadata().group_id;
+        let (handler, settings, group_id) = (&handler, &self.settings, &*control.group_metadata().group_id);
         #[cfg(feature = "opentelemetry")]
-        let spans = super::span::HandlerSpans::new(&control);
-        let tasks = TaskContext {
-            handler,
-            dead_letters: self.dead_letters,
-            group_id,
-            #[cfg(feature = "opentelemetry")]
-            spans,
-            #[cfg(feature = "simulation")]
-            observer: self.observer.clone(),
+        let spans = &super::span::HandlerSpans::new(&control);
+        let start = move |task| async move {
+            match task {
+                Task::Handle(record) => {
+                    #[cfg(feature = "opentelemetry")]
+                    let span = spans.start(&record);
+                    let call = handler::catch_panic(async move { handler(record).await });
+                    #[cfg(feature = "opentelemetry")]
+                    let call = span.around(call);
+                    TaskOutcome::Handled(call.await)
+                }
+                Task::WriteDeadLetter(letter) => {
+                    TaskOutcome::Written(settings.write_dead_letter(&letter, group_id).await)
+                }
+            }
         };
         let mut partitions = self.consumer.into_partitions();
-        #[cfg_attr(not(feature = "simulation"), expect(unused_mut, reason = "only a simulation changes it"))]
-        let mut run = Run::new(scheduler, control);
-        #[cfg(feature = "simulation")]
-        {
-            run.observer = self.observer;
-        }
-        let result = run.run(&mut partitions, shutdown, |task| tasks.run(task)).await;
-        // The run has waited for its last commits, and has their result. With auto-commit, the close only repeats them.
-        if let Err(error) = partitions.close(CLOSE_TIMEOUT).await {
-            tracing::warn!(%error, "the processor may not have left its group");
-        }
+        let result = Run::new(scheduler, settings.readers(&mut partitions)).run(shutdown, start).await;
+        settings::close(partitions).await;
         result
     }
 
     fn rules(&self) -> Result<Rules> {
-        let control = self.consumer.control();
-        let config = control.handle.config();
         let default_records = self.concurrency.saturating_mul(WAITING_PER_HANDLER).max(WAITING_RECORDS_MIN);
-        let waiting_records = self.waiting_records.unwrap_or(default_records);
-        let zeros = [
-            ("concurrency", self.concurrency == 0),
-            ("attempts", self.retry.attempts == 0),
-            ("handler_timeout", self.handler_timeout == Some(Duration::ZERO)),
-            ("max_waiting_records", waiting_records == 0),
-            ("max_waiting_bytes", self.waiting_bytes == 0),
+        let (records, bytes) = (self.waiting_records.unwrap_or(default_records), self.waiting_bytes);
+        let limits = [
+            ("concurrency", self.concurrency),
+            ("max_waiting_records", records),
+            ("max_waiting_bytes", bytes),
         ];
-        if let Some((name, _)) = zeros.iter().find(|(_, is_zero)| *is_zero) {
-            return Err(Error::config(format!("`{name}` of a processor must be more than 0")));
-        }
-        let drain_max = config.max_poll_interval / DRAIN_SHARE;
-        let drain_timeout = self.drain_timeout.unwrap_or(DRAIN_TIMEOUT.min(drain_max));
-        if drain_timeout > drain_max {
-            return Err(Error::config(format!(
-                "`drain_timeout` is {drain_timeout:?}, but can be at most a third of `max.poll.interval.ms` ({drain_max:?}): lower it, or raise that setting"
-            )));
-        }
-        if self.dead_letters.as_ref().is_some_and(|topic| topic.producer.shared.config().acks == Acks::None) {
-            return Err(Error::config(
-                "dead letters need an acknowledgement: use a producer with `acks=all`",
-            ));
-        }
         Ok(Rules {
             order: self.order,
             concurrency: self.concurrency,
-            retry: self.retry,
-            handler_timeout: self.handler_timeout,
-            waiting_limit: WaitingLimit { records: waiting_records, bytes: self.waiting_bytes },
-            dead_letter_topic: self.dead_letters.as_ref().map(|topic| Arc::clone(&topic.name)),
-            drain_timeout,
-            commit_timeout: COMMIT_TIMEOUT,
-            revoked_commit_timeout: COMMIT_TIMEOUT.min(config.max_poll_interval / COMMIT_SHARE),
-            commit_interval: (!config.auto_commit).then_some(config.auto_commit_interval),
+            retry: self.settings.retry,
+            handler_timeout: self.settings.handler_timeout,
+            waiting_limit: WaitingLimit { records, bytes },
+            dead_letter_topic: self.settings.dead_letter_topic(),
+            commits: self.settings.check(&self.consumer.control(), &limits)?,
         })
-    }
-}
-
-/// What the tasks of a run share.
-struct TaskContext<H> {
-    handler: H,
-    dead_letters: Option<DeadLetterTopic>,
-    group_id: Arc<str>,
-    #[cfg(feature = "opentelemetry")]
-    spans: super::span::HandlerSpans,
-    #[cfg(feature = "simulation")]
-    observer: ProcessorObserver,
-}
-
-impl<H: Fn(ConsumerRecord) -> F, F: Future<Output = Result<(), HandlerError>>> TaskContext<H> {
-    async fn run(&self, task: Task) -> TaskOutcome {
-        match (task, &self.dead_letters) {
-            (Task::Handle(record), _) => {
-                #[cfg(feature = "opentelemetry")]
-                let span = self.spans.start(&record);
-                let call = handler::call(&self.handler, record);
-                #[cfg(feature = "opentelemetry")]
-                let call = span.around(call);
-                TaskOutcome::Handled(call.await)
-            }
-            (Task::WriteDeadLetter(letter), Some(topic)) => {
-                // Boxed, so that the future of each handler stays small.
-                let written = Box::pin(topic.write(&letter, &self.group_id)).await;
-                #[cfg(feature = "simulation")]
-                self.observer.report(ProcessorEvent::Written(&letter.record, written.is_ok()));
-                TaskOutcome::Written(written)
-            }
-            (Task::WriteDeadLetter(_), None) => {
-                TaskOutcome::Written(Err(Error::config("no dead-letter topic is set")))
-            }
-        }
     }
 }

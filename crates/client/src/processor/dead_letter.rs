@@ -25,6 +25,10 @@ pub(super) struct DeadLetterTopic {
 }
 
 impl DeadLetterTopic {
+    pub(super) fn new(producer: &Producer, name: &str) -> Self {
+        Self { producer: producer.without_record_size_limit(), name: name.into() }
+    }
+
     /// Writes a dead letter, and waits for its acknowledgement.
     pub(super) async fn write(&self, letter: &DeadLetter, group_id: &str) -> Result<()> {
         let DeadLetter { record, attempts, message } = letter;

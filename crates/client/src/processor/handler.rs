@@ -8,9 +8,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
+use milena_core::consumer::processing::FailureOrigin;
 use milena_core::error::ProducerEnded;
 
-use crate::consumer::records::ConsumerRecord;
 use crate::dependency::{Unavailable, write_with_sources};
 use crate::error::{BoxError, Error, ErrorKind};
 
@@ -35,14 +35,6 @@ use crate::error::{BoxError, Error, ErrorKind};
 pub struct HandlerError {
     cause: BoxError,
     origin: FailureOrigin,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FailureOrigin {
-    Unknown,
-    Record,
-    Dependency,
-    EndedProducer,
 }
 
 impl HandlerError {
@@ -74,8 +66,8 @@ impl HandlerError {
         Self { cause, origin }
     }
 
-    pub(super) fn is_of_ended_producer(&self) -> bool {
-        self.origin == FailureOrigin::EndedProducer
+    pub(super) fn origin(&self) -> FailureOrigin {
+        self.origin
     }
 
     /// Whether a dependency has failed, and not the record.
@@ -121,13 +113,12 @@ impl fmt::Display for HandlerError {
     }
 }
 
-/// Calls the handler. Returns its panic as an error.
-pub(super) async fn call<F: Future<Output = Result<(), HandlerError>>>(
-    handler: impl FnOnce(ConsumerRecord) -> F,
-    record: ConsumerRecord,
+/// Returns the panic of a handler as an error. `call` must be an async block that calls the handler, so that this also covers the code that
+/// runs before the handler's future exists, and the drop of that future.
+pub(super) async fn catch_panic(
+    call: impl Future<Output = Result<(), HandlerError>>,
 ) -> Result<(), HandlerError> {
-    // The block also covers the code that runs before the handler's future exists, and the drop of that future.
-    let mut call = pin!(async move { handler(record).await });
+    let mut call = pin!(call);
     poll_fn(|cx| {
         catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(cx)))
             .unwrap_or_else(|panic| Poll::Ready(Err(HandlerError::of_panic(&*panic))))

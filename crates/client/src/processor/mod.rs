@@ -4,12 +4,11 @@
 //! in another way can use the [`OffsetTracker`] alone. Java: Spring Kafka's listener container, Confluent's parallel consumer.
 
 // `Scheduler` makes all decisions, and has no clock and no futures. `Run` passes events to it, and carries out its actions with the
-// consumer's partition readers. An `OffsetWindow` decides which offset of a partition may be committed. The `ReadyQueue`
+// consumer's `Readers`. An `OffsetWindow` decides which offset of a partition may be committed. The `ReadyQueue`
 // chooses the record for a free slot, as far as the `CircuitBreaker` allows, and a `HandlerTimer` decides who is to blame for a timeout.
 
 mod builder;
 mod dead_letter;
-mod gauges;
 mod handler;
 mod handler_timer;
 #[cfg(feature = "simulation")]
@@ -18,10 +17,12 @@ pub mod observer;
 mod offset_tracker;
 mod offset_window;
 mod partition_work;
+mod readers;
 mod ready_queue;
 mod rules;
 mod run;
 mod scheduler;
+mod settings;
 #[cfg(feature = "opentelemetry")]
 mod span;
 mod task_pool;

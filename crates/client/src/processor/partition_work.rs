@@ -1,4 +1,4 @@
-//! [`PartitionWork`]: the unfinished records of one partition, the order of their keys, and the steps of its release.
+//! [`PartitionWork`]: the unfinished records of one partition, and the order of their keys.
 
 use std::hash::BuildHasher;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use foldhash::HashMap;
 use foldhash::quality::RandomState;
+use milena_core::consumer::processing::FailureHistory;
 use milena_core::time::Instant;
 
 use super::offset_window::{OffsetWindow, Place};
@@ -26,40 +27,10 @@ struct LaneId(u64);
 pub(super) struct Job {
     pub(super) record: ConsumerRecord,
     pub(super) admitted_at: Instant,
-    pub(super) failures: u32,
-    /// The most recent calls that have failed in a row because a dependency was down. They use no attempts.
-    pub(super) outages: u32,
-    /// Set when the record has exhausted its retries.
-    pub(super) dead_letter: Option<Box<PendingDeadLetter>>,
+    pub(super) failures: FailureHistory,
     lane: Option<LaneId>,
     /// The next record of the lane.
     successor: Option<Place>,
-}
-
-#[derive(Debug)]
-pub(super) struct PendingDeadLetter {
-    /// The handler's last error.
-    pub(super) message: String,
-    pub(super) failed_writes: u32,
-}
-
-/// The steps in which a partition is given up. Each deadline ends its step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WorkPhase {
-    Reading,
-    /// Only the records before `limit` may start.
-    Draining {
-        limit: Place,
-        deadline: Instant,
-    },
-    /// The work has ended. The last commit is sent at `send_at`, which is in the far future while a commit is in flight.
-    Committing {
-        send_at: Instant,
-        deadline: Instant,
-    },
-    /// The reader is dropped when the partition is revoked, or when the run ends. If it were dropped earlier, the partition would get a new
-    /// reader.
-    Done,
 }
 
 #[derive(Debug)]
@@ -71,12 +42,12 @@ pub(super) struct PartitionWork {
     bytes: usize,
     /// The handlers and dead letters in work.
     pub(super) running: usize,
-    /// The place after the highest record that has started.
+    /// The place after the highest record that has started. A drain finishes the records before it.
     pub(super) started_until: Place,
     /// The records before this place do not keep their responses in memory.
     copied_until: Place,
-    pub(super) phase: WorkPhase,
-    pub(super) is_revoked: bool,
+    /// The oldest record that cannot be finished before the drain ends. All later ones are redelivered anyway, so none of them starts.
+    too_late_from: Option<Place>,
     /// Whether the reader waits for records.
     pub(super) is_polling: bool,
 }
@@ -101,7 +72,7 @@ impl Lanes {
 }
 
 impl PartitionWork {
-    pub(super) fn new(order: Order, phase: WorkPhase) -> Self {
+    pub(super) fn new(order: Order) -> Self {
         Self {
             window: OffsetWindow::new(),
             lanes: Lanes { order, key_hasher: RandomState::default(), last_places: HashMap::default() },
@@ -110,8 +81,7 @@ impl PartitionWork {
             running: 0,
             started_until: Place::default(),
             copied_until: Place::default(),
-            phase,
-            is_revoked: false,
+            too_late_from: None,
             is_polling: false,
         }
     }
@@ -126,15 +96,7 @@ impl PartitionWork {
         let (mut lane, mut bytes) = (None, 0);
         let admitted = self.window.admit(|record| {
             (lane, bytes) = (self.lanes.lane_of(&record), size_of_record(&record));
-            Job {
-                record,
-                admitted_at: now,
-                failures: 0,
-                outages: 0,
-                dead_letter: None,
-                lane,
-                successor: None,
-            }
+            Job { record, admitted_at: now, failures: FailureHistory::default(), lane, successor: None }
         });
         let Some(place) = admitted? else { return Ok(None) };
         self.unfinished += 1;
@@ -177,22 +139,13 @@ impl PartitionWork {
         }
     }
 
-    pub(super) fn may_start(&self, place: Place) -> bool {
-        match self.phase {
-            WorkPhase::Reading => true,
-            WorkPhase::Draining { limit, .. } => place < limit,
-            WorkPhase::Committing { .. } | WorkPhase::Done => false,
-        }
+    /// During a drain, only the records before this place may start.
+    pub(super) fn drain_limit(&self) -> Place {
+        self.too_late_from.unwrap_or(self.started_until)
     }
 
-    /// Notes that a record cannot be finished before `at`. If the drain ends before, all later records are redelivered anyway, and none of
-    /// them starts.
-    pub(super) fn note_delay(&mut self, place: Place, at: Instant) {
-        if let WorkPhase::Draining { limit, deadline } = &mut self.phase
-            && at >= *deadline
-        {
-            *limit = place.min(*limit);
-        }
+    pub(super) fn note_too_late(&mut self, place: Place) {
+        self.too_late_from = Some(place.min(self.drain_limit()));
     }
 }
 

@@ -7,11 +7,9 @@
 
 use std::collections::VecDeque;
 
-use super::offset_window::Place;
+use milena_core::consumer::processing::ReaderId;
 
-/// A partition with a reader. Its index is used again after the reader is released.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ReaderId(pub(super) usize);
+use super::offset_window::Place;
 
 /// An unfinished record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,20 +53,12 @@ pub(super) struct ReadyQueue {
     /// The kind that has waited longest comes first.
     kinds: [CallKind; KINDS.len()],
     concurrency: usize,
-    running: usize,
-    running_retries: usize,
+    running: [usize; KINDS.len()],
 }
 
 impl ReadyQueue {
     pub(super) fn new(concurrency: usize) -> Self {
-        Self {
-            partitions: Vec::new(),
-            turns: Default::default(),
-            kinds: KINDS,
-            concurrency,
-            running: 0,
-            running_retries: 0,
-        }
+        Self { partitions: Vec::new(), turns: Default::default(), kinds: KINDS, concurrency, running: [0; 2] }
     }
 
     /// Gives a reader an empty queue. None of its handlers may be running.
@@ -108,7 +98,7 @@ impl ReadyQueue {
     /// Returns the next call, if a slot is free.
     #[inline]
     pub(super) fn peek(&self) -> Option<NextCall> {
-        if self.running >= self.concurrency {
+        if self.running() >= self.concurrency {
             return None;
         }
         self.kinds.into_iter().filter_map(|kind| self.find(kind)).min_by_key(|call| call.running)
@@ -118,7 +108,7 @@ impl ReadyQueue {
     #[inline]
     fn find(&self, kind: CallKind) -> Option<NextCall> {
         // A single slot cannot be halved. The turns of the kinds share it over time.
-        let retries_have_half = self.running_retries >= (self.concurrency / 2).max(1);
+        let retries_have_half = self.running[CallKind::Retry as usize] >= (self.concurrency / 2).max(1);
         if kind != CallKind::First && retries_have_half && !self.turns[CallKind::First as usize].is_empty() {
             return None;
         }
@@ -150,14 +140,12 @@ impl ReadyQueue {
     }
 
     pub(super) fn take_slot(&mut self, reader: ReaderId, kind: CallKind) {
-        self.running += 1;
-        self.running_retries += usize::from(kind != CallKind::First);
+        self.running[kind as usize] += 1;
         self.partitions[reader.0].running[kind as usize] += 1;
     }
 
     pub(super) fn free_slot(&mut self, reader: ReaderId, kind: CallKind) {
-        self.running -= 1;
-        self.running_retries -= usize::from(kind != CallKind::First);
+        self.running[kind as usize] -= 1;
         self.partitions[reader.0].running[kind as usize] -= 1;
     }
 
@@ -169,6 +157,6 @@ impl ReadyQueue {
     }
 
     pub(super) fn running(&self) -> usize {
-        self.running
+        self.running.iter().sum()
     }
 }

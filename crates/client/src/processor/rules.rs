@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::backoff::ExponentialBackoff;
-use milena_core::time::Instant;
-use rand::Rng;
+use milena_core::consumer::processing::{CommitRules, FailurePolicy};
 
 /// Which records run one after the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,12 +50,10 @@ impl Backoff {
         self
     }
 
-    /// Returns the pause after this many failures, or None if they have used all attempts.
-    pub(super) fn pause_after(self, failures: u32, rng: &mut impl Rng) -> Option<Duration> {
+    pub(super) fn into_policy(self, dead_letter_topic: Option<Arc<str>>, seed: u64) -> FailurePolicy {
         let [first, max] =
             [self.first_pause, self.max_pause].map(|pause| pause.clamp(Self::PAUSE_MIN, Self::PAUSE_MAX));
-        let has_attempts = failures < self.attempts || self.attempts == u32::MAX;
-        has_attempts.then(|| ExponentialBackoff::new(first, max).after(failures.saturating_sub(1), rng))
+        FailurePolicy::new(ExponentialBackoff::new(first, max), self.attempts, dead_letter_topic, seed)
     }
 }
 
@@ -76,20 +73,5 @@ pub(super) struct Rules {
     pub(super) handler_timeout: Option<Duration>,
     pub(super) waiting_limit: WaitingLimit,
     pub(super) dead_letter_topic: Option<Arc<str>>,
-    pub(super) drain_timeout: Duration,
-    /// How long a drained partition waits for its commit, normally and during a rebalance.
-    pub(super) commit_timeout: Duration,
-    pub(super) revoked_commit_timeout: Duration,
-    /// None if the consumer commits automatically.
-    pub(super) commit_interval: Option<Duration>,
-}
-
-impl Rules {
-    /// The shortest commit interval. With an interval of 0, commits without offsets would follow each other without a pause.
-    const COMMIT_INTERVAL_MIN: Duration = Duration::from_millis(10);
-
-    pub(super) fn next_commit_at(&self, now: Instant) -> Instant {
-        self.commit_interval
-            .map_or(Instant::FAR_FUTURE, |interval| now + interval.max(Self::COMMIT_INTERVAL_MIN))
-    }
+    pub(super) commits: CommitRules,
 }

@@ -46,10 +46,6 @@ impl<T> Slots<T> {
     pub(super) fn capacity(&self) -> usize {
         self.values.len()
     }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.values.iter().flatten()
-    }
 }
 
 #[derive(Debug, Default)]

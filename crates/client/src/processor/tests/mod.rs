@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
+use milena_core::consumer::processing::{CommitRules, ReaderAction, ReaderEvent, ReaderId};
 use milena_core::time::Instant;
 use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder, Seal};
 
 use super::handler::HandlerError;
-use super::ready_queue::ReaderId;
 use super::rules::{Backoff, Order, Rules, WaitingLimit};
 use super::scheduler::{Action, Scheduler, Task, TaskId, TaskOutcome};
 use crate::consumer::records::ConsumerRecords;
@@ -30,10 +30,12 @@ fn rules() -> Rules {
         handler_timeout: None,
         waiting_limit: LIMIT,
         dead_letter_topic: None,
-        drain_timeout: DRAIN,
-        commit_timeout: COMMIT * 2,
-        revoked_commit_timeout: COMMIT,
-        commit_interval: None,
+        commits: CommitRules {
+            drain_timeout: DRAIN,
+            commit_timeout: COMMIT * 2,
+            revoked_commit_timeout: COMMIT,
+            commit_interval: None,
+        },
     }
 }
 
@@ -45,6 +47,13 @@ fn batch(base_offset: i64, key: Option<&[u8]>) -> Vec<u8> {
     let mut batch = BatchBuilder::new(Vec::new());
     batch.append(0, key, Some(b"123456789"), &[]);
     batch.seal(Seal { base_offset, ..Default::default() })
+}
+
+fn assign(scheduler: &mut Scheduler, partition: usize) -> ReaderId {
+    let event =
+        ReaderEvent::Assigned(ReaderId(partition), TopicPartition::new("t", partition.try_into().unwrap()));
+    scheduler.handle_event(event, Instant::ORIGIN);
+    ReaderId(partition)
 }
 
 /// Plays the caller of a scheduler. The tests name records by their offsets.
@@ -63,7 +72,7 @@ struct Play {
 impl Play {
     fn new(rules: Rules, keys: &str) -> Self {
         let mut scheduler = Scheduler::new(rules, 1);
-        let reader = scheduler.add_reader(TopicPartition::new("t", 0));
+        let reader = assign(&mut scheduler, 0);
         let (now, tasks) = (Instant::ORIGIN, BTreeMap::new());
         let mut play =
             Self { scheduler, reader, now, tasks, stored: None, committing: None, is_released: false };
@@ -93,9 +102,11 @@ impl Play {
                     Action::Poll(_) => {}
                     Action::Cancel(task) => self.tasks.retain(|_, (running, _)| *running != task),
                     Action::Store(_, position) => self.stored = Some(position.offset),
-                    Action::Commit => self.scheduler.complete_commit(Ok(()), self.now),
-                    Action::CommitLast(_) => self.committing = Some(self.stored),
-                    Action::Release(_) => self.is_released = true,
+                    Action::Reader(ReaderAction::Commit) => {
+                        self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), self.now)
+                    }
+                    Action::Reader(ReaderAction::CommitLast(_)) => self.committing = Some(self.stored),
+                    Action::Reader(ReaderAction::Release(_)) => self.is_released = true,
                 }
             }
             while let Some((id, task)) = self.scheduler.next_task(self.now) {
@@ -136,20 +147,20 @@ impl Play {
     }
 
     fn revoke(&mut self) {
-        self.scheduler.revoke(self.reader, self.now);
+        self.scheduler.handle_event(ReaderEvent::Revoked(self.reader), self.now);
         self.turn();
     }
 
     /// Returns the offset of the commit.
     fn complete_commit(&mut self, result: Result<()>) -> Option<i64> {
         let offset = self.committing.take().expect("a commit is in flight");
-        self.scheduler.complete_last_commit(self.reader, result, self.now);
+        self.scheduler.handle_event(ReaderEvent::LastCommitted(self.reader, result), self.now);
         self.turn();
         offset
     }
 
     fn error(&self) -> Error {
-        self.scheduler.result().expect("the run has ended").expect_err("with an error")
+        self.scheduler.readers().result().expect("the run has ended").expect_err("with an error")
     }
 }
 
@@ -218,7 +229,7 @@ fn processor_02_retry_holds_its_key_but_no_handler() {
 fn processor_03_partition_pauses_at_each_bound() {
     for waiting_limit in [WaitingLimit { records: 3, ..LIMIT }, WaitingLimit { bytes: 30, ..LIMIT }] {
         let mut play = Play::new(Rules { waiting_limit, ..rules() }, "abcde");
-        let other = play.scheduler.add_reader(TopicPartition::new("t", 1));
+        let other = assign(&mut play.scheduler, 1);
         play.turn();
         assert_eq!(play.running(), [0, 1, 2]);
         assert!(!play.scheduler.wants_records(play.reader) && play.scheduler.wants_records(other));
@@ -300,9 +311,9 @@ fn processor_04_drain_does_not_wait_for_a_retry_after_its_deadline() {
 #[test]
 fn processor_04_unconfirmed_last_commit_is_the_error_of_a_shutdown() {
     let mut play = Play::new(rules(), "a");
-    play.scheduler.stop(Ok(()), play.now);
+    play.scheduler.handle_event(ReaderEvent::Stop(Ok(())), play.now);
     play.succeed(&[0]);
-    assert!(play.scheduler.result().is_none());
+    assert!(play.scheduler.readers().result().is_none());
     assert_eq!((play.wait(), play.error().kind()), (COMMIT * 2, ErrorKind::Timeout));
 }
 
@@ -310,14 +321,15 @@ fn processor_04_unconfirmed_last_commit_is_the_error_of_a_shutdown() {
 #[test]
 fn processor_04_fenced_commit_does_not_end_the_run() {
     let mut play = Play::new(rules(), "");
-    play.scheduler.complete_commit(Err(Error::from_code(ErrorCode::FENCED_INSTANCE_ID)), play.now);
+    play.scheduler
+        .handle_event(ReaderEvent::Committed(Err(Error::from_code(ErrorCode::FENCED_INSTANCE_ID))), play.now);
     assert!(play.scheduler.wants_records(play.reader));
 }
 
 #[test]
 fn processor_05_lost_partition_is_cancelled_without_a_commit() {
     let mut play = Play::new(rules(), "aab");
-    play.scheduler.lose(play.reader);
+    play.scheduler.handle_event(ReaderEvent::Lost(play.reader), play.now);
     play.turn();
     assert_eq!((play.running(), play.committing, play.is_released), (vec![], None, true));
 }

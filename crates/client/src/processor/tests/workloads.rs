@@ -91,7 +91,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
 
     fn produce(&mut self, partition: usize, keys: impl IntoIterator<Item = u64>) {
         while self.logs.len() <= partition {
-            self.scheduler.add_reader(TopicPartition::new("t", self.logs.len().try_into().unwrap()));
+            assign(&mut self.scheduler, self.logs.len());
             self.logs.push((Vec::new(), 0));
         }
         self.logs[partition].0.extend(keys);
@@ -101,7 +101,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
     fn run_until(&mut self, end: u64) {
         while self.now < end {
             let has_more = self.turn();
-            if self.scheduler.result().is_some() {
+            if self.scheduler.readers().result().is_some() {
                 return;
             }
             if !has_more {
@@ -153,13 +153,17 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
         self.has_opened |= self.scheduler.counts().is_breaker_open;
         let mut has_committed = false;
         while let Some(action) = self.scheduler.next_action() {
-            has_committed |= matches!(action, Action::CommitLast(_));
+            has_committed |= matches!(action, Action::Reader(ReaderAction::CommitLast(_)));
             match action {
                 Action::Cancel(task) => self.running.retain(|(_, other), _| *other != task.0),
                 Action::Store(reader, position) => _ = self.stored.insert(reader.0, position.offset),
-                Action::Commit => self.scheduler.complete_commit(Ok(()), now),
-                Action::CommitLast(reader) => self.scheduler.complete_last_commit(reader, Ok(()), now),
-                Action::Poll(_) | Action::Release(_) => {}
+                Action::Reader(ReaderAction::Commit) => {
+                    self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), now)
+                }
+                Action::Reader(ReaderAction::CommitLast(reader)) => {
+                    self.scheduler.handle_event(ReaderEvent::LastCommitted(reader, Ok(())), now)
+                }
+                Action::Reader(ReaderAction::Release(_)) | Action::Poll(_) => {}
             }
         }
         self.fetch() || has_committed || self.scheduler.has_ready_jobs(now)
@@ -395,8 +399,12 @@ fn processor_15_breaker_closes_after_an_outage_without_a_success() {
         for (partition, rebalance) in rebalances.iter().enumerate() {
             match rebalance {
                 Keeps => {}
-                Revokes => service.scheduler.revoke(ReaderId(partition), service.instant()),
-                Loses => service.scheduler.lose(ReaderId(partition)),
+                Revokes => service
+                    .scheduler
+                    .handle_event(ReaderEvent::Revoked(ReaderId(partition)), service.instant()),
+                Loses => {
+                    service.scheduler.handle_event(ReaderEvent::Lost(ReaderId(partition)), service.instant())
+                }
             }
         }
         service.run_until(returns_at + 5_000);
@@ -569,7 +577,7 @@ fn processor_16_shutdown_redelivers_only_behind_a_long_queue_and_logs_the_number
             }
             service.run_until(time * rounds);
             let stopped_at = service.now;
-            service.scheduler.stop(Ok(()), at(stopped_at));
+            service.scheduler.handle_event(ReaderEvent::Stop(Ok(())), at(stopped_at));
             let log = log_of(|| service.run_until(FOR_EVER));
             let logged_sum = |after: &str| -> i64 {
                 let rests = log.iter().filter_map(|line| Some(line.split_once(after)?.1));
@@ -626,7 +634,7 @@ fn processor_16_shutdown_after_a_short_outage_redelivers_nothing() {
         let mut service = Service::new(defaults(10, None), handler);
         (0..partitions).for_each(|partition| service.produce(partition, 0..2_000));
         service.run_until(6_000);
-        service.scheduler.stop(Ok(()), service.instant());
+        service.scheduler.handle_event(ReaderEvent::Stop(Ok(())), service.instant());
         service.run_until(FOR_EVER);
         assert_eq!(service.stored.values().sum::<i64>() as usize, service.successes.len(), "{case:?}");
     }

@@ -1,25 +1,33 @@
 //! [`WorkCounts`]: the metrics of a processor.
 
-use milena_core::time::Instant;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
+
+use crate::time::Instant;
 
 /// The state of a processor at the end of a turn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct WorkCounts {
-    pub(super) in_work: usize,
-    /// Includes the records in work.
-    pub(super) unfinished: usize,
-    pub(super) paused_partitions: usize,
-    pub(super) oldest_admitted_at: Option<Instant>,
-    pub(super) is_breaker_open: bool,
-    pub(super) successes: u64,
-    pub(super) retries: u64,
-    pub(super) dead_letters: u64,
+pub struct WorkCounts {
+    /// The records whose handlers are running.
+    pub in_work: usize,
+    /// The unfinished records, including those in work.
+    pub unfinished: usize,
+    /// The partitions that are not polled, because too many records wait.
+    pub paused_partitions: usize,
+    /// When the oldest unfinished record began to wait.
+    pub oldest_admitted_at: Option<Instant>,
+    /// Whether records wait behind an open circuit breaker.
+    pub is_breaker_open: bool,
+    /// The records whose handlers have succeeded.
+    pub successes: u64,
+    /// The calls of a handler after a failure.
+    pub retries: u64,
+    /// The acknowledged dead letters.
+    pub dead_letters: u64,
 }
 
 impl WorkCounts {
     /// Returns the counts of a run that has ended.
-    pub(super) fn totals(self) -> Self {
+    pub fn totals(self) -> Self {
         Self {
             in_work: 0,
             unfinished: 0,
@@ -30,7 +38,8 @@ impl WorkCounts {
         }
     }
 
-    pub(super) fn add_to(self, metrics: &mut Metrics, labels: &MetricLabels, now: Instant) {
+    /// Adds the counts to a snapshot of the consumer's metrics.
+    pub fn add_to(self, metrics: &mut Metrics, labels: &MetricLabels, now: Instant) {
         use MetricKind::{Counter, Gauge};
         let waiting = self.unfinished - self.in_work;
         let oldest_age = self.oldest_admitted_at.map_or(0.0, |at| (now - at).as_secs_f64() * 1e3);

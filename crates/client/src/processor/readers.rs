@@ -1,0 +1,218 @@
+//! [`Readers`]: the consumer's side of a run. It has the partition readers, the commits in flight, the timer and the metrics.
+
+use std::future::pending;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+
+use milena_core::consumer::processing::{ReaderAction, ReaderEvent, ReaderId, WorkCounts};
+use milena_core::time::Instant;
+
+#[cfg(feature = "simulation")]
+use super::observer::{ProcessorEvent, ProcessorObserver};
+use super::task_pool::WakeQueue;
+use crate::consumer::group::{GroupControl, PartitionReader, Partitions};
+use crate::consumer::records::{ConsumerRecords, HandledPosition};
+use crate::error::Result;
+
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+type NextReader<'a> = BoxFuture<'a, (&'a mut Partitions, Result<Option<PartitionReader>>)>;
+
+struct Reader {
+    reader: PartitionReader,
+    /// Waits for the revocation, and after that for the loss. None after both.
+    next_change: Option<BoxFuture<'static, ()>>,
+    is_revoked: bool,
+    last_commit: Option<BoxFuture<'static, Result<()>>>,
+}
+
+/// Dropping this lets other members begin, so the handlers must be dropped first.
+pub(super) struct Readers<'a> {
+    pub(super) control: GroupControl,
+    /// While this call waits, the consumer counts as polling. So max.poll.interval.ms does not limit the handlers.
+    next_reader: Option<NextReader<'a>>,
+    readers: Vec<Option<Reader>>,
+    event_wakes: WakeQueue,
+    record_wakes: WakeQueue,
+    commit: Option<BoxFuture<'static, Result<()>>>,
+    timer: Option<(Instant, BoxFuture<'static, ()>)>,
+    counts: Arc<Mutex<WorkCounts>>,
+    #[cfg(feature = "simulation")]
+    pub(super) observer: ProcessorObserver,
+}
+
+fn next_reader(partitions: &mut Partitions) -> NextReader<'_> {
+    Box::pin(async move {
+        let next = partitions.next().await;
+        (partitions, next)
+    })
+}
+
+impl<'a> Readers<'a> {
+    pub(super) fn new(partitions: &'a mut Partitions) -> Self {
+        let (control, counts) = (partitions.control(), Arc::<Mutex<WorkCounts>>::default());
+        let shared = Arc::clone(&counts);
+        control.handle.consumer().client().metrics().set_extension(Box::new(move |metrics, labels, now| {
+            shared.lock().unwrap_or_else(PoisonError::into_inner).add_to(metrics, labels, now);
+        }));
+        Self {
+            control,
+            next_reader: Some(next_reader(partitions)),
+            readers: Vec::new(),
+            event_wakes: WakeQueue::default(),
+            record_wakes: WakeQueue::default(),
+            commit: None,
+            timer: None,
+            counts,
+            #[cfg(feature = "simulation")]
+            observer: ProcessorObserver::default(),
+        }
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        self.control.clock.now()
+    }
+
+    /// Returns the next event. If there is none, the next one wakes the task. `shutdown` is set to None when it has completed.
+    pub(super) fn next_event(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut shutdown: Pin<&mut Option<impl Future>>,
+    ) -> Option<ReaderEvent> {
+        if shutdown.as_mut().as_pin_mut().is_some_and(|shutdown| shutdown.poll(cx).is_ready()) {
+            shutdown.set(None);
+            return Some(ReaderEvent::Stop(Ok(())));
+        }
+        if let Some(Poll::Ready((partitions, next))) =
+            self.next_reader.as_mut().map(|next| next.as_mut().poll(cx))
+        {
+            self.next_reader = None;
+            let Ok(Some(reader)) = next else { return Some(ReaderEvent::Stop(next.map(drop))) };
+            self.next_reader = Some(next_reader(partitions));
+            return Some(self.insert(reader));
+        }
+        while let Some(index) = self.event_wakes.next(cx) {
+            if let Some(event) = self.poll_reader(ReaderId(index)) {
+                // The reader may have another event.
+                self.event_wakes.waker(index).wake_by_ref();
+                return Some(event);
+            }
+        }
+        let Poll::Ready(result) = self.commit.as_mut()?.as_mut().poll(cx) else { return None };
+        self.commit = None;
+        Some(ReaderEvent::Committed(result))
+    }
+
+    fn poll_reader(&mut self, id: ReaderId) -> Option<ReaderEvent> {
+        let own = self.readers.get_mut(id.0)?.as_mut()?;
+        let mut cx = Context::from_waker(self.event_wakes.waker(id.0));
+        if own.next_change.as_mut().is_some_and(|change| change.as_mut().poll(&mut cx).is_ready()) {
+            if std::mem::replace(&mut own.is_revoked, true) {
+                #[cfg(feature = "simulation")]
+                self.observer.report(ProcessorEvent::Lost(own.reader.topic_partition()));
+                own.next_change = None;
+                return Some(ReaderEvent::Lost(id));
+            }
+            #[cfg(feature = "simulation")]
+            self.observer.report(ProcessorEvent::Revoked(own.reader.topic_partition()));
+            own.next_change = Some(Box::pin(own.reader.lost()));
+            return Some(ReaderEvent::Revoked(id));
+        }
+        let Poll::Ready(result) = own.last_commit.as_mut()?.as_mut().poll(&mut cx) else { return None };
+        own.last_commit = None;
+        Some(ReaderEvent::LastCommitted(id, result))
+    }
+
+    fn insert(&mut self, reader: PartitionReader) -> ReaderEvent {
+        let partition = reader.topic_partition().clone();
+        #[cfg(feature = "simulation")]
+        self.observer.report(ProcessorEvent::Assigned(&partition));
+        let id = ReaderId(self.readers.iter().position(Option::is_none).unwrap_or(self.readers.len()));
+        self.readers.resize_with(self.readers.len().max(id.0 + 1), || None);
+        let next_change: BoxFuture<'static, ()> = Box::pin(reader.revoked());
+        self.readers[id.0] =
+            Some(Reader { reader, next_change: Some(next_change), is_revoked: false, last_commit: None });
+        self.event_wakes.waker(id.0).wake_by_ref();
+        ReaderEvent::Assigned(id, partition)
+    }
+
+    /// Returns the reader that was first to be woken for its records. If there is none, the next one wakes the task.
+    pub(super) fn next_with_records(&self, cx: &Context<'_>) -> Option<ReaderId> {
+        self.record_wakes.next(cx).map(ReaderId)
+    }
+
+    /// Polls a reader. If it has no records now, [`next_with_records`](Self::next_with_records) returns it when it may have some.
+    pub(super) fn poll_records(&mut self, id: ReaderId) -> Option<Result<ConsumerRecords>> {
+        let own = self.readers.get_mut(id.0)?.as_mut()?;
+        // The waker stays with the partition when this future is dropped.
+        match pin!(own.reader.poll()).poll(&mut Context::from_waker(self.record_wakes.waker(id.0))) {
+            Poll::Ready(Ok(Some(records))) => {
+                #[cfg(feature = "simulation")]
+                let records = self.observer.report_poll(records);
+                Some(Ok(records))
+            }
+            Poll::Ready(Err(error)) => Some(Err(error)),
+            // `next_event` reports the revocation.
+            Poll::Ready(Ok(None)) | Poll::Pending => None,
+        }
+    }
+
+    /// Marks the records before the position as handled.
+    pub(super) fn store(&self, id: ReaderId, position: HandledPosition) {
+        if let Some(own) = &self.readers[id.0] {
+            self.control.store_position(own.reader.topic_partition(), position);
+        }
+    }
+
+    /// Carries out an action. A commit wakes the task, and is sent in its next turn.
+    pub(super) fn run_action(&mut self, cx: &Context<'_>, action: ReaderAction) {
+        let control = self.control.clone();
+        match action {
+            ReaderAction::Commit => {
+                self.commit = Some(Box::pin(async move { control.commit().await }));
+                cx.waker().wake_by_ref();
+            }
+            ReaderAction::CommitLast(id) => {
+                let Some(own) = &mut self.readers[id.0] else { return };
+                let partition = own.reader.topic_partition().clone();
+                own.last_commit = Some(Box::pin(async move { control.commit_partition(&partition).await }));
+                self.event_wakes.waker(id.0).wake_by_ref();
+            }
+            ReaderAction::Release(id) => self.release(id),
+        }
+    }
+
+    fn release(&mut self, id: ReaderId) {
+        #[cfg(feature = "simulation")]
+        if let Some(own) = &self.readers[id.0] {
+            self.observer.report(ProcessorEvent::Released(own.reader.topic_partition()));
+        }
+        self.readers[id.0] = None;
+    }
+
+    pub(super) fn publish(&self, counts: WorkCounts) {
+        *self.counts.lock().unwrap_or_else(PoisonError::into_inner) = counts;
+    }
+
+    /// Wakes the task at this time. It uses the timer of the consumer's thread, which works with any executor. A timer that is too early
+    /// only costs a turn.
+    pub(super) fn wake_at(&mut self, cx: &mut Context<'_>, due_at: Instant) {
+        if due_at < self.timer.as_ref().map_or(Instant::FAR_FUTURE, |(at, _)| *at) {
+            let client = self.control.handle.consumer().client().clone();
+            let timer = async move { client.until(due_at, pending()).await.unwrap_or(()) };
+            self.timer = Some((due_at, Box::pin(timer)));
+        }
+        if self.timer.take_if(|(_, timer)| timer.as_mut().poll(cx).is_ready()).is_some() {
+            cx.waker().wake_by_ref();
+        }
+    }
+}
+
+impl Drop for Readers<'_> {
+    fn drop(&mut self) {
+        self.next_reader = None;
+        (0..self.readers.len()).for_each(|index| self.release(ReaderId(index)));
+        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        *counts = counts.totals();
+    }
+}
