@@ -6,6 +6,7 @@
 //! | read partitions | [`Consumer`] |
 //! | read topics as a member of a consumer group | [`GroupConsumer`] |
 //! | run a service with concurrent handlers, retries and dead letters | `GroupConsumer::process`, with the feature `processor` |
+//! | write records to a database in batches | `GroupConsumer::process_batches`, with the feature `processor` |
 //! | read topics as a queue, and acknowledge each record | [`ShareConsumer`] |
 //! | manage topics, settings, groups, transactions, ACLs, quotas and users | [`Admin`] |
 //! | find what is wrong with a cluster, also in a health check | `doctor::Doctor`, with the feature `doctor` |

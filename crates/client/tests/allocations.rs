@@ -87,6 +87,20 @@ fn clients_do_not_allocate_for_each_record() -> TestResult {
         }
         Ok(())
     })?;
+    check("batch handler", async {
+        let builder = Consumer::builder(cluster.bootstrap()).group("batches");
+        let mut member = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
+        member.subscribe(["t"])?;
+        let (done, mut count) = (tokio::sync::Notify::new(), 0);
+        let run = member.process_batches().run_until(done.notified(), async |records| {
+            count += records.len();
+            if count == RECORDS {
+                done.notify_one();
+            }
+            Ok(())
+        });
+        Ok(run.await?)
+    })?;
     check("stream in a group", async {
         let mut member = Consumer::builder(cluster.bootstrap())
             .group("g")

@@ -62,6 +62,11 @@ impl BlockedTime {
         }
     }
 
+    /// For a batch handler, which has no other handlers that it could block.
+    pub(super) fn without_warnings() -> Self {
+        Self { next_warning_at: Instant::FAR_FUTURE, ..Self::new(1) }
+    }
+
     pub(super) fn note_turn(&mut self) {
         self.turns += 1;
     }

@@ -11,7 +11,7 @@ static NEXT_TRACKER_ID: AtomicU64 = AtomicU64::new(0);
 
 /// Reads a partition whose records are finished in any order. No commit, including an auto-commit, moves past an unfinished record.
 ///
-/// It is for programs that cannot use a [`Processor`](super::Processor), for example because they write records in batches.
+/// It is for programs that cannot use a [`Processor`](super::Processor), for example because they have a pool of workers of their own.
 ///
 /// ```no_run
 /// # async fn work(_: milena::ConsumerRecord) {}

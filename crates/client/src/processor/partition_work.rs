@@ -149,7 +149,8 @@ impl PartitionWork {
     }
 }
 
-fn size_of_record(record: &ConsumerRecord) -> usize {
+#[inline]
+pub(super) fn size_of_record(record: &ConsumerRecord) -> usize {
     let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_ref().map_or(0, Bytes::len));
     key + value + record.headers.encoded_len()
 }

@@ -141,6 +141,11 @@ impl<'a> Readers<'a> {
         self.record_wakes.next(cx).map(ReaderId)
     }
 
+    /// Makes [`next_with_records`](Self::next_with_records) return this reader, after those that are woken already.
+    pub(super) fn poll_again(&mut self, id: ReaderId) {
+        self.record_wakes.waker(id.0).wake_by_ref();
+    }
+
     /// Polls a reader. If it has no records now, [`next_with_records`](Self::next_with_records) returns it when it may have some.
     pub(super) fn poll_records(&mut self, id: ReaderId) -> Option<Result<ConsumerRecords>> {
         let own = self.readers.get_mut(id.0)?.as_mut()?;

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use opentelemetry::context::FutureExt as _;
 use opentelemetry::global::{self, BoxedTracer};
-use opentelemetry::trace::{Link, SpanBuilder, SpanKind, Status, TraceContextExt as _};
+use opentelemetry::trace::{Link, Span as _, SpanBuilder, SpanKind, Status, TraceContextExt as _};
 use opentelemetry::{Context, InstrumentationScope, KeyValue};
 
 use super::handler::HandlerError;
 use crate::consumer::group::GroupControl;
 use crate::consumer::records::ConsumerRecord;
+
+/// The span of a batch has links for at most this many of its records. The SDK keeps no more by default.
+const LINKS_MAX: usize = 128;
 
 pub(super) struct HandlerSpans {
     tracer: BoxedTracer,
@@ -51,6 +54,32 @@ impl HandlerSpans {
             .with_links(sender.into_iter().map(Link::with_context).collect())
             .start_with_context(&self.tracer, &parent);
         HandlerSpan { context: parent.with_span(span), error: Some(("cancelled", String::new())) }
+    }
+
+    /// Starts a span for a batch. Its records belong to many traces, so it has links to their senders instead of a parent.
+    pub(super) fn start_batch(&self, records: &[ConsumerRecord]) -> HandlerSpan {
+        let count =
+            KeyValue::new("messaging.batch.message_count", i64::try_from(records.len()).unwrap_or(i64::MAX));
+        let root = Context::new();
+        let mut span = SpanBuilder::from_name("process")
+            .with_kind(SpanKind::Consumer)
+            .with_attributes(self.common.iter().cloned().chain([count]))
+            .start_with_context(&self.tracer, &root);
+        if span.is_recording() {
+            if let Some(first) = records.first()
+                && records.iter().all(|record| record.topic == first.topic)
+            {
+                span.update_name(format!("process {}", first.topic));
+                span.set_attribute(KeyValue::new("messaging.destination.name", Arc::clone(&first.topic)));
+            }
+            for record in records.iter().take(LINKS_MAX) {
+                let sender = record.trace_context().span().span_context().clone();
+                if sender.is_valid() {
+                    span.add_link(sender, Vec::new());
+                }
+            }
+        }
+        HandlerSpan { context: root.with_span(span), error: Some(("cancelled", String::new())) }
     }
 }
 

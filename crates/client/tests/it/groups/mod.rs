@@ -1,5 +1,6 @@
 //! Tests of consumer groups with an embedded broker and real sockets.
 
+mod batch_handlers;
 mod callback_commits;
 mod callbacks;
 mod commits;
