@@ -12,6 +12,9 @@ struct Produce;
 #[doc = include_str!("../../docs/service.md")]
 struct Service;
 
+#[doc = include_str!("../../docs/batches.md")]
+struct Batches;
+
 #[doc = include_str!("../../docs/consume.md")]
 struct Consume;
 
