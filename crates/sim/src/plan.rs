@@ -32,7 +32,7 @@ pub use consumers::{
 };
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
-pub use processors::{DatabasePlan, ProcessorPlan};
+pub use processors::{BatchPlan, DatabasePlan, ProcessorPlan};
 pub use producers::{Placement, ProducerPlan, ProducerUsage, RecordKinds, SendStyle};
 pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;

@@ -113,7 +113,7 @@ const SMALL_WORLDS: &[SmallWorld] = &[
             "member-0/max.poll.interval.ms=3000",
             "coordinator/group.consumer.session.timeout.ms=3000",
         ],
-        drawn_prefixes: &[CLUSTER, GROUP, &["kept-records", "dropped-futures"]],
+        drawn_prefixes: &[CLUSTER, GROUP, &["kept-records", "dropped-futures", "batch-handlers"]],
     },
     SmallWorld {
         kind: WorldKind::ZombieProducer,

@@ -178,6 +178,12 @@ pub(super) const DEFECTS: &[Defect] = &[
         original: "if job.successor.is_none()",
         replacement: "$0 || ($ON && self.lanes.last_places.get(&lane).copied() == job.successor)",
     },
+    Defect {
+        name: "batch-is-committed-before-the-flush",
+        file: "core/src/consumer/processing/batcher/mod.rs",
+        original: "self.is_calling = true;",
+        replacement: "$0 if $ON { self.actions.extend(batch.parts.iter().filter_map(|part| Some(BatchAction::Store(part.reader, part.position?)))); }",
+    },
     // Defects that the client really had, and that an earlier simulation did not find.
     Defect {
         name: "two-stale-responses-are-believed",

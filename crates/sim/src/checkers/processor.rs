@@ -1,6 +1,7 @@
 //! Checks the guarantees of processors: commits, order and bounds, fairness, drains, attempts, dead letters and metrics.
 //!
-//! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all records at the end.
+//! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all records at the end. Those two
+//! also check the commits of batch handlers, which this file leaves out.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut models = BTreeMap::new();
     for (id, event) in history.consumers.events.iter().enumerate() {
         let consumer = &history.consumers.consumers[event.consumer.0];
-        let Some(rules) = consumer.processor else { continue };
+        let Some(rules) = consumer.processor.filter(|rules| !rules.has_batches) else { continue };
         let model = models.entry(event.consumer).or_insert_with(|| Model::new(history, &letters, rules));
         // One error causes many others.
         if !model.has_violation

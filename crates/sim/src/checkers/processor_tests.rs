@@ -38,6 +38,7 @@ fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32
         is_healthy,
         has_short_rebalance_timeout: false,
         may_freeze: false,
+        has_batches: false,
     };
     let mut history = History::default();
     history.consumers.consumers.push(ConsumerState { processor: Some(rules), ..ConsumerState::default() });

@@ -1,4 +1,6 @@
 //! A member that runs a processor. Its handlers are slow, fail and panic, and record each step for `checkers/processor.rs`.
+//!
+//! The processor may have a batch handler instead. That one checks its batches itself, and records which records it has finished.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -6,7 +8,7 @@ use std::time::Duration;
 
 use milena::consumer::GroupControl;
 use milena::processor::observer::{ProcessorEvent, ProcessorObserver};
-use milena::processor::{Backoff, HandlerError, Processor};
+use milena::processor::{Backoff, BatchProcessor, HandlerError, Processor};
 use milena::producer::{ProducerInterceptor, RecordInfo, RecordMetadata};
 use milena::{
     ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Result, TopicPartition,
@@ -25,7 +27,7 @@ use crate::history::{
     WorkMetrics, WorkStep, content_hash,
 };
 use crate::operator::topics;
-use crate::plan::{DatabasePlan, ProcessorPlan, UsagePattern, ms, secs};
+use crate::plan::{BatchPlan, DatabasePlan, ProcessorPlan, UsagePattern, ms, secs};
 use crate::sim::{Phase, Sim};
 use crate::{note, process};
 
@@ -56,7 +58,14 @@ struct Service {
     plan: ProcessorPlan,
     windows: Mutex<Windows>,
     has_reported_stop: Mutex<bool>,
+    /// The only record of a batch handler's last call, once that call has got past the database. No other may become a dead letter.
+    blamed: Mutex<Option<EventId>>,
     started_at: Instant,
+}
+
+enum AnyProcessor {
+    Records(Processor),
+    Batches(BatchProcessor, BatchPlan),
 }
 
 /// Runs until it is stopped or cancelled, or the processor returns an error.
@@ -69,12 +78,13 @@ pub(super) async fn run(
 ) {
     process::spawn(Control::Member(consumer.control()).operate(Arc::clone(program)));
     let measuring = process::spawn(measure(Arc::clone(program), consumer.control()));
-    let (windows, has_reported_stop) = Default::default();
+    let (windows, has_reported_stop, blamed) = Default::default();
     let service = Arc::new(Service {
         program: Arc::clone(program),
         plan,
         windows,
         has_reported_stop,
+        blamed,
         started_at: Instant::now(),
     });
     let processor = match service.configure(consumer) {
@@ -95,10 +105,23 @@ pub(super) async fn run(
         let _any = cancelled.await;
         service.record(NO_PARTITION, WorkStep::Aborted);
     };
+    let run = async {
+        match processor {
+            AnyProcessor::Records(processor) => {
+                processor.run_until(shutdown, |record| service.handle(record)).await
+            }
+            AnyProcessor::Batches(processor, plan) => {
+                let service = Arc::clone(&service);
+                processor
+                    .run_until(shutdown, async move |records| service.handle_batch(plan, records).await)
+                    .await
+            }
+        }
+    };
     let result = tokio::select! {
         biased;
         () = abort => None,
-        result = processor.run_until(shutdown, |record| service.handle(record)) => Some(result),
+        result = run => Some(result),
     };
     measuring.abort();
     match result {
@@ -196,7 +219,7 @@ impl Service {
         may_revoke_late || (may_time_out && self.program.settings.get("group.instance.id").is_some())
     }
 
-    fn configure(self: &Arc<Self>, consumer: GroupConsumer) -> Result<Processor> {
+    fn configure(self: &Arc<Self>, consumer: GroupConsumer) -> Result<AnyProcessor> {
         let Self { program, plan, .. } = &**self;
         let is_extreme = program.with_state(|state| state.is_extreme);
         let rules = ProcessorRules {
@@ -213,30 +236,47 @@ impl Service {
             is_healthy: !program.sim.plan.has_faults && !is_extreme,
             has_short_rebalance_timeout: self.has_short_rebalance_timeout(),
             may_freeze: program.sim.plan.consumers.has(UsagePattern::Freezes),
+            has_batches: plan.batches.is_some(),
         };
         program.with_state(|state| state.processor = Some(rules));
-        let observer = Arc::clone(self);
-        let mut processor = consumer
+        let service = Arc::clone(self);
+        let observer = ProcessorObserver(Some(Arc::new(move |event| service.observe(event))));
+        let retry = Backoff::exponential(plan.pause).max_pause(plan.pause).attempts(plan.attempts);
+        // Both builders have these methods.
+        macro_rules! with_common_settings {
+            ($processor:expr) => {{
+                let mut processor =
+                    $processor.retry(retry).drain_timeout(rules.drain_timeout).observer(observer);
+                if let Some(timeout) = plan.handler_timeout {
+                    processor = processor.handler_timeout(timeout);
+                }
+                if plan.has_dead_letters {
+                    processor = processor.dead_letter(&self.dead_letter_producer()?, DEAD_LETTER_TOPIC);
+                }
+                processor
+            }};
+        }
+        if let Some(batches @ BatchPlan { max_records, max_bytes, max_wait }) = plan.batches {
+            let processor =
+                consumer.process_batches().max_records(max_records).max_bytes(max_bytes).max_wait(max_wait);
+            return Ok(AnyProcessor::Batches(with_common_settings!(processor), batches));
+        }
+        let processor = consumer
             .process(plan.order)
             .concurrency(plan.concurrency)
-            .retry(Backoff::exponential(plan.pause).max_pause(plan.pause).attempts(plan.attempts))
             .max_waiting_records(plan.waiting_records)
-            .max_waiting_bytes(plan.waiting_bytes)
-            .drain_timeout(rules.drain_timeout)
-            .observer(ProcessorObserver(Some(Arc::new(move |event| observer.observe(event)))));
-        if let Some(timeout) = plan.handler_timeout {
-            processor = processor.handler_timeout(timeout);
-        }
-        if plan.has_dead_letters {
-            let producer = Producer::builder(program.sim.plan.bootstrap())
-                .set("allow.auto.create.topics", "false")
-                .set("request.timeout.ms", "3000")
-                .delivery_timeout(secs(4))
-                .max_block(secs(2))
-                .interceptor(Acknowledgements(Arc::clone(program)));
-            processor = processor.dead_letter(&producer.build()?, DEAD_LETTER_TOPIC);
-        }
-        Ok(processor)
+            .max_waiting_bytes(plan.waiting_bytes);
+        Ok(AnyProcessor::Records(with_common_settings!(processor)))
+    }
+
+    fn dead_letter_producer(&self) -> Result<Producer> {
+        Producer::builder(self.program.sim.plan.bootstrap())
+            .set("allow.auto.create.topics", "false")
+            .set("request.timeout.ms", "3000")
+            .delivery_timeout(secs(4))
+            .max_block(secs(2))
+            .interceptor(Acknowledgements(Arc::clone(&self.program)))
+            .build()
     }
 
     fn observe(&self, event: ProcessorEvent<'_>) {
@@ -316,6 +356,9 @@ impl Service {
 
     fn note_write(&self, record: &ConsumerRecord, is_written: bool) {
         let Some((partition, returned)) = self.find(record) else { return };
+        if self.plan.batches.is_some() && *self.blamed.lock() != Some(returned) {
+            self.program.report("wrote a dead letter for a record that has not failed alone");
+        }
         if is_written {
             self.program.sim.visit("a processor wrote a dead letter");
             self.record(partition, WorkStep::Written(returned, InputId::of(record).digest));
@@ -360,6 +403,62 @@ impl Service {
             _ if fault == Some(3) => std::panic::resume_unwind(Box::new("the handler has a bug")),
             _ => Err("the database is busy".into()),
         }
+    }
+
+    async fn handle_batch(&self, limits: BatchPlan, records: &[ConsumerRecord]) -> Result<(), HandlerError> {
+        let Self { program, plan, .. } = self;
+        if !(1..=limits.max_records).contains(&records.len()) {
+            program.report(&format!("called a batch handler with {} records", records.len()));
+        }
+        let batch = self.find_batch(records);
+        *self.blamed.lock() = None;
+        if let (Some(database), Some(record)) = (plan.database, records.first()) {
+            milena::dependency(self.query(database, record)).await?;
+        }
+        if let [(_, returned)] = batch[..] {
+            *self.blamed.lock() = Some(returned);
+        }
+        let is_running = program.sim.phase() == Phase::Running;
+        if is_running && !plan.work_time.is_zero() {
+            sleep(program.up_to(plan.work_time)).await;
+        }
+        // A record is bad in every call that has it, so that halving can find it.
+        let hashes =
+            batch.iter().map(|(_, returned)| content_hash(Some(&(*returned as u64).to_be_bytes()), None, []));
+        let fault = hashes.filter(|hash| is_running && hash % 1_000 < plan.faults_per_mille).min();
+        match (program.work().await, fault.map(|hash| hash / 1_000 % 4)) {
+            (true, None) => {}
+            (_, Some(0 | 1)) => return Err(HandlerError::permanent("a record is invalid")),
+            (_, Some(2)) => std::panic::resume_unwind(Box::new("the handler has a bug")),
+            _ => return Err("a constraint is violated".into()),
+        }
+        program.sim.visit("a batch handler stored its records");
+        // This reports a call that has outlived one of its partitions.
+        for (partition, returned) in self.find_batch(records) {
+            self.finish(partition, returned);
+        }
+        Ok(())
+    }
+
+    /// Like [`find`](Self::find) for a batch, which must have the oldest unfinished records of each of its partitions, in order.
+    fn find_batch(&self, records: &[ConsumerRecord]) -> Vec<(Partition, EventId)> {
+        let windows = self.windows.lock();
+        let mut oldest_first: BTreeMap<_, _> =
+            windows.iter().map(|(partition, window)| (*partition, window.iter())).collect();
+        let mut batch = Vec::new();
+        for record in records {
+            let partition = partition_of(&record.topic, record.partition);
+            match oldest_first.get_mut(&partition).and_then(Iterator::next) {
+                Some(((known, returned), _)) if known.offset == record.offset => {
+                    batch.push((partition, *returned))
+                }
+                _ => self.program.report(&format!(
+                    "a batch has a record that is not next, at {} of {partition:?}",
+                    record.offset
+                )),
+            }
+        }
+        batch
     }
 
     async fn query(&self, database: DatabasePlan, record: &ConsumerRecord) -> Result<(), &'static str> {

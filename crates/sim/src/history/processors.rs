@@ -36,6 +36,8 @@ pub struct ProcessorRules {
     pub has_short_rebalance_timeout: bool,
     /// Whether its process can freeze, and so miss any deadline.
     pub may_freeze: bool,
+    /// Whether its handler takes batches. The program then checks its calls itself.
+    pub has_batches: bool,
 }
 
 /// How a call of the handler has ended.

@@ -183,7 +183,7 @@ impl ConsumersPlan {
         let has_backlog = choices.has("backlog", 4);
         let is_crowded = is_group && choices.has_crowded_group();
         let side_counts: &[i32] = if is_crowded { &[19, 21] } else { &[2, 2, 3, 3, 4, 7, 21] };
-        let has_processors = is_group && choices.has("processor", 25);
+        let has_processors = is_group && (choices.has("processor", 25) || choices.has("batch-handlers", 20));
         let is_transactional =
             !has_backlog && choices.has("transactional-input", if has_processors { 50 } else { 8 });
         let has_side_topic = is_transactional
@@ -291,6 +291,10 @@ impl ConsumersPlan {
             machine.has_worker = stores && machine.style != Readers && choices.has(&choice("worker"), 60);
             if choices.has("processor", 25) && (index == 0 || choices.has(&choice("processor"), 75)) {
                 machine.processor = Some(ProcessorPlan::draw(choices, &name));
+            } else if choices.has("batch-handlers", 20)
+                && (index == 0 || choices.has(&choice("batch-handler"), 75))
+            {
+                machine.processor = Some(ProcessorPlan::draw_with_batches(choices, &name));
             }
             if machine.style != Readers && machine.processor.is_none() && choices.has("own-batches", 25) {
                 (machine.writes_batches, machine.has_worker) = (true, false);

@@ -33,6 +33,19 @@ pub struct ProcessorPlan {
     pub faults_per_mille: u64,
     /// The database that each handler calls first, if there is one.
     pub database: Option<DatabasePlan>,
+    /// Set if the handler takes batches. The order, the concurrency and the bounds on waiting records then do not apply.
+    pub batches: Option<BatchPlan>,
+}
+
+/// The limits at which the batch of a batch handler ends.
+#[derive(Debug, Clone, Copy)]
+pub struct BatchPlan {
+    /// The number of records.
+    pub max_records: usize,
+    /// Their size.
+    pub max_bytes: usize,
+    /// How long the first record waits for more.
+    pub max_wait: Duration,
 }
 
 /// A database that alternates between being down and up.
@@ -73,6 +86,18 @@ impl ProcessorPlan {
                 key_step: choices.pick(&choice("outage-keys"), &[1, 1, 3]),
                 hang_percent: choices.pick(&choice("outage-hangs"), &[0, 30, 100]),
             }),
+            batches: None,
         }
+    }
+
+    /// Draws the batch handler of the member `name`.
+    pub(super) fn draw_with_batches(choices: &SeedChoices, name: &str) -> Self {
+        let choice = |what: &str| format!("{name}-batch-{what}");
+        let batches = BatchPlan {
+            max_records: choices.pick(&choice("records"), &[1_000, 1, 7, 60]),
+            max_bytes: choices.pick(&choice("bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
+            max_wait: Duration::from_millis(choices.pick(&choice("wait"), &[500, 0, 20, 4_000])),
+        };
+        Self { batches: Some(batches), ..Self::draw(choices, name) }
     }
 }
