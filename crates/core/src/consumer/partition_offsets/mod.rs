@@ -16,7 +16,8 @@
 //!    it. Offsets without a record, such as transaction markers, are passed as soon as no record is in work, so that the lag reaches zero.
 //! 2. A seek or a reset never lets a commit pass an earlier record that is still in work.
 //! 3. When the position moves back, the records after it are wanted again, so no commit passes them until they are handled again.
-//! 4. A rewind redelivers everything since the last confirmed commit, but it does not undo a seek.
+//! 4. A rewind returns to the last confirmed commit or to the target of the last seek, whichever happened later. With auto-commit, the
+//!    handled records count as committed.
 //! 5. A record or a commit from an earlier assignment, or from a deleted topic, says nothing about the partition as it is now. A new
 //!    assignment remembers nothing, and starts at the group's commit unless the program chooses a start.
 //!
@@ -186,15 +187,7 @@ impl PartitionOffsets {
     /// A poll has moved the position to `end`. `records_end` is the offset after its last record, or `None` if the poll only skipped
     /// transaction markers.
     pub(super) fn polled(&mut self, end: FetchPosition, records_end: Option<i64>) {
-        self.origin.note_delivery();
-        // Suppose that record 109 is in work, and that the program seeks back to 50, receives 50 to 59, and seeks forward to 200. Storing
-        // the old record would commit 110, and pass the new ones. So from now on, records that were delivered before this poll and are ahead of it count
-        // for nothing, just as after a truncation.
-        if let (Some(from), Some(work_end)) = (self.position.next, self.mode.progress().work_end())
-            && from.offset < work_end
-        {
-            self.origin.note_step_back(self.origin.current().id, from.offset);
-        }
+        self.origin.note_delivery(offset_of(self.position.next), end.offset);
         let previous_limit = self.position.commit_limit();
         self.position.next = Some(end);
         self.apply(OffsetEvent::Polled { previous_limit, end, records_end });
@@ -257,7 +250,7 @@ impl PartitionOffsets {
     }
 
     /// The program abandons the records that it has not handled, and wants them redelivered (rule 4). Returns where to fetch from, unless
-    /// the start is still being looked up.
+    /// the start is still being looked up. The consumer's `rewind` calls this only if something is [`uncommitted`](Self::uncommitted).
     pub(super) fn rewound(&mut self, id: FetchId, has_auto_commit: bool) -> Option<FetchStart> {
         let target = if self.position.next.is_none() {
             None

@@ -149,7 +149,7 @@ struct HeldRecord {
     declares: Records,
     /// False after a new assignment, or if the topic was recreated.
     is_owned: bool,
-    /// False after any step that has chosen another position.
+    /// False once the position has moved back to this record or an earlier one.
     is_current: bool,
 }
 
@@ -306,7 +306,9 @@ impl World {
             self.program.last_store = Some((end, end));
             self.program.furthest_declared = self.program.furthest_declared.max(Some(end));
         }
-        require(!is_current || self.auto_commit() >= Some(end), Promise::DeclaredRecordsAreCommitted)
+        // While a seek is being looked up, it may still turn out to be a seek back.
+        let must_count = is_current && self.program.expected.is_some();
+        require(!must_count || self.auto_commit() >= Some(end), Promise::DeclaredRecordsAreCommitted)
     }
 
     fn request_seek(&mut self, start: StartAt) -> Verdict {
@@ -386,7 +388,7 @@ impl World {
         if let Some((_, lowest)) = &mut self.program.last_store {
             *lowest = offset.min(*lowest);
         }
-        self.held.iter_mut().for_each(|record| record.is_current = false);
+        self.held.iter_mut().for_each(|record| record.is_current &= record.end <= offset);
     }
 
     fn rewind(&mut self) -> Verdict {
@@ -558,24 +560,51 @@ impl World {
     }
 }
 
-/// Returns a shortest history that breaks a promise.
 fn find_violation(handling: Handling) -> Option<String> {
+    search(handling, &STEPS, STEPS_MAX)
+}
+
+/// Returns a shortest history of these steps that breaks a promise.
+fn search(handling: Handling, steps: &[Step], length_max: usize) -> Option<String> {
     let mut seen = HashSet::new();
     let mut level = vec![(World::new(handling), Vec::new())];
-    for length in 1..=STEPS_MAX {
+    for length in 1..=length_max {
         for (world, history) in std::mem::take(&mut level) {
-            for step in STEPS.into_iter().filter(|step| world.allows(*step)) {
+            for &step in steps.iter().filter(|step| world.allows(**step)) {
                 let mut next = world.clone();
                 if let Err(promise) = next.take(step) {
                     return Some(format!("{promise:?} is broken by {history:?} and {step:?}: {next:?}"));
                 }
-                if length < STEPS_MAX && seen.insert(next.clone()) {
+                if length < length_max && seen.insert(next.clone()) {
                     level.push((next, [&history[..], &[step]].concat()));
                 }
             }
         }
     }
     None
+}
+
+/// Some mistakes need more steps than the full search can afford, such as a store that comes after two seeks and after a later store.
+#[test]
+#[ignore = "second tier: it is slow"]
+fn consumer_82_model_of_longer_histories_of_stores_and_seeks() {
+    let seeks = [Step::Seek(StartAt::Offset(0)), Step::Seek(StartAt::Offset(4))];
+    let steps = [[Step::Poll(1), Step::Poll(2)], [Step::StoreOldest, Step::StoreNewest], seeks];
+    assert_eq!(search(Handling::Store, steps.as_flattened(), 9), None);
+}
+
+/// A program that seeks back for each retry makes more steps back than `OffsetsOrigin` remembers.
+#[test]
+fn consumer_82_record_from_before_many_seeks_back_is_not_stored() {
+    let World { mut offsets, topic_id, mut last_id, .. } = World::new(Handling::Store);
+    offsets.polled(FetchPosition::new(3), Some(3));
+    let old_record = offsets.origin();
+    for target in 1..100 {
+        offsets.sought(last_id.advance(), StartAt::Offset(target), topic_id);
+        offsets.polled(FetchPosition::new(100), Some(100));
+    }
+    offsets.stored(FetchPosition::new(3), "", old_record);
+    assert_eq!(offset_of(offsets.committable()), Some(FIRST_COMMIT));
 }
 
 #[test]

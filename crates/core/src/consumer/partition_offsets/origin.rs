@@ -4,6 +4,9 @@ use milena_protocol::Uuid;
 
 use crate::consumer::{FetchId, RecordOrigin};
 
+/// A program may seek back for each retry, so the memory for [`StepBack`]s needs a bound.
+const STEPS_BACK_MAX: usize = 8;
+
 /// The assignment, the seek and the topic that offsets belong to.
 ///
 /// An offset alone does not identify a record. The program may still hold record 9 after it has sought back, after the log was truncated, or
@@ -14,20 +17,25 @@ pub(super) struct OffsetsOrigin {
     pub(super) assignment: FetchId,
     /// The last seek or rewind, or else the assignment.
     pub(super) seek: FetchId,
-    step_back: Option<StepBack>,
+    /// In ascending order of both id and offset.
+    steps_back: Vec<StepBack>,
+    last_poll_end: Option<i64>,
     /// [`Uuid::ZERO`] if the topic is not known.
     pub(super) topic_id: Uuid,
     /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was recreated.
     delivered_topic_id: Option<Uuid>,
 }
 
-/// The times in this assignment that reading went back: by a reset, or by a poll that began before a record in work.
+/// A time when reading went back, by a reset or by a poll that began before the end of the previous one. It supersedes the records that were
+/// delivered before it, from `offset` on.
+///
+/// Suppose that a slow task holds record 109, while the program seeks back to 50, receives 50 to 59, and seeks forward to 200. Storing the
+/// old record would commit 110, and pass the new ones. The last seek does not show that, so the step back to 50 must be remembered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct StepBack {
-    /// The id of the last one.
+    /// The id of the records after it.
     id: FetchId,
-    /// The lowest offset that any of them has reached.
-    lowest: i64,
+    offset: i64,
 }
 
 /// What has happened since a record of this assignment was delivered.
@@ -42,10 +50,23 @@ pub(super) enum RecordAge {
 
 impl OffsetsOrigin {
     pub(super) fn new(assignment: FetchId, topic_id: Uuid) -> Self {
-        Self { assignment, seek: assignment, step_back: None, topic_id, delivered_topic_id: None }
+        Self {
+            assignment,
+            seek: assignment,
+            steps_back: Vec::new(),
+            last_poll_end: None,
+            topic_id,
+            delivered_topic_id: None,
+        }
     }
 
-    pub(super) fn note_delivery(&mut self) {
+    pub(super) fn note_delivery(&mut self, from: Option<i64>, end: i64) {
+        if let Some(from) = from
+            && Some(from) < self.last_poll_end
+        {
+            self.note_step_back(self.current().id, from);
+        }
+        self.last_poll_end = Some(end);
         self.delivered_topic_id = Some(self.topic_id);
     }
 
@@ -54,16 +75,20 @@ impl OffsetsOrigin {
         self.delivered_topic_id = None;
     }
 
-    pub(super) fn note_step_back(&mut self, id: FetchId, mut lowest: i64) {
-        if let Some(earlier) = self.step_back {
-            lowest = lowest.min(earlier.lowest);
+    pub(super) fn note_step_back(&mut self, id: FetchId, offset: i64) {
+        // An earlier step to the same offset or a higher one supersedes no record that this one does not.
+        self.steps_back.retain(|earlier| earlier.offset < offset);
+        self.steps_back.push(StepBack { id, offset });
+        if self.steps_back.len() > STEPS_BACK_MAX {
+            // Merging the two oldest steps supersedes more records than necessary, which can delay a commit but never skips a record.
+            let oldest = self.steps_back.remove(0);
+            self.steps_back[0].offset = oldest.offset;
         }
-        self.step_back = Some(StepBack { id, lowest });
     }
 
     /// Returns the origin of the records that are delivered now.
     pub(super) fn current(&self) -> RecordOrigin {
-        let id = match self.step_back {
+        let id = match self.steps_back.last() {
             Some(step_back) => step_back.id.max(self.seek),
             None => self.seek,
         };
@@ -80,10 +105,12 @@ impl OffsetsOrigin {
         if !record.is_known() {
             return RecordAge::Current;
         }
-        match self.step_back {
-            Some(step_back) if record.id < step_back.id && end > step_back.lowest => RecordAge::Superseded,
-            _ if record.id < self.seek => RecordAge::BeforeSeek,
-            _ => RecordAge::Current,
+        if self.steps_back.iter().any(|step| record.id < step.id && end > step.offset) {
+            RecordAge::Superseded
+        } else if record.id < self.seek {
+            RecordAge::BeforeSeek
+        } else {
+            RecordAge::Current
         }
     }
 
