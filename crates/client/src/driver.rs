@@ -257,7 +257,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         };
         // After a pause of the process, timeouts have expired although responses have arrived.
         // Read them first, as Kafka's client does.
-        // Otherwise the engine would suspect all brokers and close their connections.
+        // Otherwise the engine would take all brokers for unresponsive and close their connections.
         // It would also send new records on connections that the brokers have closed meanwhile (behaviour unhealthy_64).
         if self.clock.now() >= last_turn_at + LATE {
             for _ in 0..YIELDS_WHEN_LATE {

@@ -76,7 +76,7 @@ enum WaiterState {
 }
 
 impl BufferPool {
-    /// Creates a pool of `total` bytes. Suspected accounts may together use at most `share` bytes.
+    /// Creates a pool of `total` bytes. The queues of unavailable partitions may together use at most `share` bytes.
     pub fn new(total: usize, share: usize) -> Self {
         let state = PoolState {
             free: i64::try_from(total).unwrap_or(i64::MAX),

@@ -56,8 +56,8 @@ pub enum StateChange {
     Connecting,
     /// Requests can be sent.
     Ready,
-    /// The node has been silent for longer than both its usual response time and `milena.unresponsive.timeout.min.ms`, or the connection ended
-    /// without a response.
+    /// The node has been silent for longer than both its usual response time and `milena.unresponsive.timeout.min.ms`, or the
+    /// connection ended without a response.
     Unresponsive {
         /// The duration without a response.
         silent: Duration,

@@ -24,8 +24,8 @@
 //! * Each attempt ends once. If the Sender has stopped waiting for a response, it ignores that response when it arrives.
 //! * No batch is overlooked. Callers do not wake the Sender for every batch of an active partition, so a step that leaves a batch for later
 //!   must either ask for a turn ([`WakeTime`]) or wait for an event that causes one, such as a response.
-//! * A turn looks only at the active partitions. To be deterministic, it goes through nodes by id, and through partitions in the order in
-//!   which they became active.
+//! * A turn looks only at the active partitions, unless the producer has failed or its cluster was replaced. To be deterministic, it goes
+//!   through nodes by id, and through partitions in the order in which they became active.
 
 mod active_partitions;
 mod compression;
