@@ -450,7 +450,7 @@ impl Service {
             let partition = partition_of(&record.topic, record.partition);
             match oldest_first.get_mut(&partition).and_then(Iterator::next) {
                 Some(((known, returned), _)) if known.offset == record.offset => {
-                    batch.push((partition, *returned))
+                    batch.push((partition, *returned));
                 }
                 _ => self.program.report(&format!(
                     "a batch has a record that is not next, at {} of {partition:?}",

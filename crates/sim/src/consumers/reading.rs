@@ -321,7 +321,7 @@ pub(super) async fn confirm(
         });
         match program.within("commit during a callback", Duration::ZERO, commit).await {
             Ok(()) => {
-                program.report(&format!("overtaken callback: a commit has succeeded despite {listener:?}"))
+                program.report(&format!("overtaken callback: a commit has succeeded despite {listener:?}"));
             }
             Err(error) => program.sim.ignore_error(&error),
         }

@@ -103,7 +103,7 @@ impl Play {
                     Action::Cancel(task) => self.tasks.retain(|_, (running, _)| *running != task),
                     Action::Store(_, position) => self.stored = Some(position.offset),
                     Action::Reader(ReaderAction::Commit) => {
-                        self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), self.now)
+                        self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), self.now);
                     }
                     Action::Reader(ReaderAction::CommitLast(_)) => self.committing = Some(self.stored),
                     Action::Reader(ReaderAction::Release(_)) => self.is_released = true,

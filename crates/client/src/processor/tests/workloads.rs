@@ -158,10 +158,10 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 Action::Cancel(task) => self.running.retain(|(_, other), _| *other != task.0),
                 Action::Store(reader, position) => _ = self.stored.insert(reader.0, position.offset),
                 Action::Reader(ReaderAction::Commit) => {
-                    self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), now)
+                    self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), now);
                 }
                 Action::Reader(ReaderAction::CommitLast(reader)) => {
-                    self.scheduler.handle_event(ReaderEvent::LastCommitted(reader, Ok(())), now)
+                    self.scheduler.handle_event(ReaderEvent::LastCommitted(reader, Ok(())), now);
                 }
                 Action::Reader(ReaderAction::Release(_)) | Action::Poll(_) => {}
             }
@@ -403,7 +403,7 @@ fn processor_15_breaker_closes_after_an_outage_without_a_success() {
                     .scheduler
                     .handle_event(ReaderEvent::Revoked(ReaderId(partition)), service.instant()),
                 Loses => {
-                    service.scheduler.handle_event(ReaderEvent::Lost(ReaderId(partition)), service.instant())
+                    service.scheduler.handle_event(ReaderEvent::Lost(ReaderId(partition)), service.instant());
                 }
             }
         }

@@ -362,7 +362,8 @@ async fn batches_07_bad_record_without_a_dead_letter_topic_ends_the_run_at_its_o
 
 #[tokio::test]
 async fn batches_08_invalid_settings_are_refused() -> TestResult {
-    let cases: [(fn(BatchProcessor) -> BatchProcessor, &str); 3] = [
+    type Change = fn(BatchProcessor) -> BatchProcessor;
+    let cases: [(Change, &str); 3] = [
         (|processor| processor.max_records(0), "`max_records`"),
         (|processor| processor.max_bytes(0), "`max_bytes`"),
         (|processor| processor.drain_timeout(Duration::from_secs(101)), "`max.poll.interval.ms`"),

@@ -276,7 +276,7 @@ impl World {
         match (self.handling, records_end) {
             (Handling::NextPoll | Handling::Transaction, _) => {}
             (Handling::Librdkafka { stores_on_delivery: true }, _) => {
-                self.program.last_store = Some((end, end))
+                self.program.last_store = Some((end, end));
             }
             (_, None) => {}
             (_, Some(end)) => {

@@ -41,7 +41,7 @@ impl NextPollMode {
             OffsetEvent::Rewinding | OffsetEvent::TopicReplaced => self.progress.clear(),
             OffsetEvent::Moved => self.catch_up(position),
             OffsetEvent::TakenBack(from) | OffsetEvent::CommitSent(from) => {
-                self.progress.take_back_from(from)
+                self.progress.take_back_from(from);
             }
             OffsetEvent::CommitConfirmed(end) => {
                 if self.progress.finish_work_before(end) {

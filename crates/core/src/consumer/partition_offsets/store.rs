@@ -42,7 +42,7 @@ impl StoreMode {
             OffsetEvent::TopicReplaced => self.progress.clear(),
             OffsetEvent::Moved => self.catch_up(position),
             OffsetEvent::TakenBack(from) | OffsetEvent::CommitSent(from) => {
-                self.progress.take_back_from(from)
+                self.progress.take_back_from(from);
             }
             OffsetEvent::CommitConfirmed(end) => {
                 if self.progress.finish_work_before(end) {

@@ -41,7 +41,7 @@ impl TransactionMode {
             OffsetEvent::TopicReplaced => self.progress.clear(),
             OffsetEvent::Moved => self.progress.end_seek_if_reached(position),
             OffsetEvent::TakenBack(from) | OffsetEvent::CommitSent(from) => {
-                self.progress.take_back_from(from)
+                self.progress.take_back_from(from);
             }
             OffsetEvent::CommitConfirmed(end) => {
                 self.progress.finish_work_before(end);

@@ -107,7 +107,7 @@ impl NetworkClient {
             }
             Ok(_) => self.handle_failed_connect(node, &format!("the name `{host}` has no address"), now),
             Err(reason) => {
-                self.handle_failed_connect(node, &format!("cannot resolve `{host}`: {reason}"), now)
+                self.handle_failed_connect(node, &format!("cannot resolve `{host}`: {reason}"), now);
             }
         }
     }

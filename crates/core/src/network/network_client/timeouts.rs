@@ -129,7 +129,7 @@ impl NetworkClient {
             ConnectionTimer::NameLookup => self.start_lookup(node),
             ConnectionTimer::SetupTimeout => self.handle_setup_timeout(node, now),
             ConnectionTimer::NextSocket if state.addresses.race.has_untried() => {
-                self.begin_attempt(node, now)
+                self.begin_attempt(node, now);
             }
             ConnectionTimer::NextSocket => self.retry_address(node, now),
             ConnectionTimer::RequestTimeout => {
