@@ -16,7 +16,7 @@ use super::liveness::RECOVERY;
 use super::verdict::{Check, Verdict};
 use crate::history::{
     CommitResponse, ConsumerEvent, ConsumerState, EventId, Excuse, Failure, History, NO_PARTITION,
-    OFFSETS_TOPIC, Step,
+    OFFSETS_TOPIC, Release, Step,
 };
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
@@ -309,6 +309,32 @@ impl<'a> Track<'a> {
             || self.history.group.has_assigned_since(event.at)
     }
 
+    /// Whether a commit was refused for a partition that a rebalance has taken from a stalled reader. That reader learns of the loss only
+    /// from this error, and the member may have committed other partitions since the rebalance.
+    fn is_from_overdue_reader(&self, event: &ConsumerEvent, failure: &Failure) -> bool {
+        let mut reader_since = BTreeMap::new();
+        for other in &self.history.consumers.events {
+            if other.consumer != event.consumer || Some(other.partition.1) != failure.partition {
+                continue;
+            }
+            match other.step {
+                Step::GotReader if other.at < event.at => {
+                    reader_since.insert(other.partition, other.at);
+                }
+                Step::Released(release) => {
+                    if let Some(since) = reader_since.remove(&other.partition)
+                        && release == Release::Lost
+                        && other.at == event.at
+                    {
+                        return self.history.group.has_assigned_since(since);
+                    }
+                }
+                _ => {}
+            }
+        }
+        false
+    }
+
     /// Whether the injected faults or the settings explain an error.
     fn has_cause(&self, event: &ConsumerEvent, failure: &Failure) -> bool {
         let Failure { kind, code, .. } = *failure;
@@ -357,7 +383,9 @@ impl<'a> Track<'a> {
         if failure.kind == ErrorKind::Bug {
             None
         } else if is_refused_commit
-            && (failure.code == Some(ErrorCode::REBALANCE_IN_PROGRESS) || self.is_in_rebalance(event))
+            && (failure.code == Some(ErrorCode::REBALANCE_IN_PROGRESS)
+                || self.is_in_rebalance(event)
+                || self.is_from_overdue_reader(event, failure))
         {
             Some(Excuse::Rebalance)
         } else if is_fenced && history.group.has_unanswered_join(consumer.machine) {
