@@ -354,7 +354,7 @@ fn control_08_shell_plays_and_shows_the_report() {
     let text = String::from_utf8_lossy(&report.stdout);
     assert!(report.status.code() == Some(1) && text.contains("careless"), "{report:?}");
     let html = std::fs::read_to_string(sandbox.data().with_file_name("report.html")).unwrap();
-    assert!(html.contains(">twice<") && html.contains("writes: careless"), "{html}");
+    assert!(html.contains(">duplicated<") && html.contains("writes: careless"), "{html}");
 }
 
 /// Asserts that no fault is left, and that all replicas of the topic `t` are in sync.
