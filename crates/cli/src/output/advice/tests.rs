@@ -27,6 +27,7 @@ const OUT_OF_REACH: &[&str] = &[
     "core/src/error/advice.rs",
     // The command does not use these parts.
     "client/src/processor/",
+    "core/src/consumer/processing/",
     "client/src/producer/transact_session.rs",
     "was aborted together with its transaction",
     "`into_partitions` never calls",
