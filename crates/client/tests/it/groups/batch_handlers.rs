@@ -143,7 +143,7 @@ async fn batches_02_commit_covers_neither_the_running_batch_nor_the_next() -> Te
 }
 
 /// No batch ever fills, so only the rebalance and the shutdown can flush. The test also shows that a run can be spawned.
-async fn rebalance_and_shutdown_flush_and_repeat_nothing(setting: &str, value: &str) -> TestResult {
+async fn check_that_rebalance_and_shutdown_repeat_nothing(setting: &str, value: &str) -> TestResult {
     let fixture = Fixture::start(4, 0..40).await?;
     let (stored, stop) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Semaphore::new(0)));
     let start = || {
@@ -181,18 +181,18 @@ async fn rebalance_and_shutdown_flush_and_repeat_nothing(setting: &str, value: &
 
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_03_eager_rebalance_repeats_nothing() -> TestResult {
-    rebalance_and_shutdown_flush_and_repeat_nothing("partition.assignment.strategy", "range").await
+    check_that_rebalance_and_shutdown_repeat_nothing("partition.assignment.strategy", "range").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_03_cooperative_rebalance_repeats_nothing() -> TestResult {
-    rebalance_and_shutdown_flush_and_repeat_nothing("partition.assignment.strategy", "cooperative-sticky")
+    check_that_rebalance_and_shutdown_repeat_nothing("partition.assignment.strategy", "cooperative-sticky")
         .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_03_rebalance_of_the_consumer_protocol_repeats_nothing() -> TestResult {
-    rebalance_and_shutdown_flush_and_repeat_nothing("group.protocol", "consumer").await
+    check_that_rebalance_and_shutdown_repeat_nothing("group.protocol", "consumer").await
 }
 
 #[tokio::test(flavor = "multi_thread")]

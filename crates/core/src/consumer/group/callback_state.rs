@@ -128,7 +128,7 @@ mod tests {
     }
 
     /// Compares the commits of all callers with the rule, and continues with each step that is possible after this history.
-    fn explore(state: &CallbackState, history: &[Step], callbacks: &[CallbackId]) {
+    fn check_all_histories(state: &CallbackState, history: &[Step], callbacks: &[CallbackId]) {
         let last_step = last_callback_step(history);
         let running = callbacks.len().checked_sub(1).filter(|_| last_step == Some(Begin));
         for caller in (0..callbacks.len()).map(Some).chain([None]) {
@@ -157,12 +157,12 @@ mod tests {
                 TakeError => assert_eq!(state.take_error().is_some(), unseen_failure(history).is_some()),
                 Close => state.close(),
             }
-            explore(&state, &[history, &[step]].concat(), &callbacks);
+            check_all_histories(&state, &[history, &[step]].concat(), &callbacks);
         }
     }
 
     #[test]
     fn listener_02_no_commit_overtakes_a_callback_in_any_short_history() {
-        explore(&CallbackState::default(), &[], &[]);
+        check_all_histories(&CallbackState::default(), &[], &[]);
     }
 }
