@@ -124,7 +124,7 @@ test('ui_32_scenario_is_played_and_its_findings_are_shown', async () => {
   await field(page, 'Scenario').selectOption('lost-acknowledgements');
   await field(page, 'Topic of the scenario').selectOption(topic);
   await button(page, 'Play').click();
-  await expectText(field(page, 'Findings'), /after lost-acknowledgements[^]*twice<b>bold .* twice[^]*idempotence/);
+  await expectText(field(page, 'Findings'), /after lost-acknowledgements[^]*duplicated<b>bold .* twice[^]*idempotence/);
   await producer.stop();
   await expectText(rowsOf(page, 'What happened'), /Scenario lost-acknowledgements has ended/);
   const refused = await request(ui, '/api/faults', { json: { command: 'records', topic } });
