@@ -183,7 +183,8 @@ impl Processor {
     /// After each error, the processor first shuts down as usual.
     ///
     /// - A record's retries are exhausted, and the dead-letter topic is not configured or has permanently rejected the record.
-    ///   [`Error::topic`], [`Error::partition`] and [`Error::offset`] name the record. The next run begins with it.
+    ///   [`Error::topic`](crate::Error::topic), [`Error::partition`](crate::Error::partition) and [`Error::offset`](crate::Error::offset)
+    ///   name the record. The next run begins with it.
     /// - An error of [`GroupConsumer::poll`], or of a commit that no retry can help.
     /// - [`ErrorKind::Timeout`](crate::ErrorKind::Timeout): the coordinator has not confirmed the last commit.
     /// - [`ErrorKind::Config`](crate::ErrorKind::Config): a setting is invalid, or the consumer has a rebalance listener.
