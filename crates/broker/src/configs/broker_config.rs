@@ -400,8 +400,14 @@ settings! {
 
 /// The value of `authorizer.class.name` that turns the authorizer on.
 pub(crate) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-const AUTHORIZER_CLASS: Choice<bool> = one_of(&[(STANDARD_AUTHORIZER, true), ("", false)])
-    .expecting("org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing");
+/// Kafka's authorizers for ZooKeeper decide like the standard one. They only keep the ACLs elsewhere.
+const AUTHORIZER_CLASS: Choice<bool> = one_of(&[
+    (STANDARD_AUTHORIZER, true),
+    ("kafka.security.authorizer.AclAuthorizer", true),
+    ("kafka.security.auth.SimpleAclAuthorizer", true),
+    ("", false),
+])
+.expecting("org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing");
 
 /// Semicolons separate the principals, because the subject of a certificate contains commas.
 const SUPER_USERS: Custom<Vec<String>> = Custom {

@@ -123,7 +123,9 @@ impl BrokerConfig {
         };
         let own_name = split_listener_prefix(name).map_or(name, |(_, rest)| rest).to_lowercase();
         let is_for_security = |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
-        if !is_known && own_name.split(['.', '_', '-']).any(is_for_security) {
+        // The broker never connects to ZooKeeper, so the security of that connection protects nothing.
+        let is_for_zookeeper = name.starts_with("zookeeper.");
+        if !is_known && !is_for_zookeeper && own_name.split(['.', '_', '-']).any(is_for_security) {
             return Err(BrokerError::InvalidConfig(format!(
                 "unknown broker setting `{}`: it looks like a security setting, so correct it or remove it",
                 printable_name(name)
@@ -430,9 +432,12 @@ mod tests {
 
     #[test]
     fn security_57_unknown_security_setting_is_not_ignored() {
-        for name in
-            ["zookeeper.conect", "confluent.metrics.enable", "listener.name.sasl_ssl.num.network.threads"]
-        {
+        for name in [
+            "zookeeper.conect",
+            "zookeeper.sasl.enabled",
+            "confluent.metrics.enable",
+            "listener.name.sasl_ssl.num.network.threads",
+        ] {
             assert!(!config().set_if_known(name, "1").unwrap(), "{name}");
         }
         for name in [
