@@ -87,7 +87,7 @@ pub mod config {
     pub use crate::configs::{
         AuthorizerConfig, BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig,
         ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
-        SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
+        ScramUser, SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
     };
 }
 

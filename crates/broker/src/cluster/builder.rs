@@ -20,7 +20,7 @@ use super::{
 use crate::broker::{check_owner, lock_with_retries};
 use crate::configs::{ListenerConfig, SecurityConfig, warn_of_ignored_settings};
 use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
-use crate::node::{DataDir, apply_remembered_settings};
+use crate::node::{DataDir, apply_remembered_settings, to_broker_error};
 use crate::tasks::blocking;
 use crate::tasks::open_files::{log_files, max_connections_of};
 use crate::{BrokerConfig, BrokerError};
@@ -273,6 +273,7 @@ impl EmbeddedClusterBuilder {
             RegistryConfig { session_timeout },
             configs[0].cluster_id.as_deref(),
         )?;
+        registry.set_passwords(&configs[0].scram_users).map_err(to_broker_error)?;
         if let Some(secured) = &secured {
             secured.create_users(&registry)?;
             for config in configs.iter().filter(|_| self.data_dir.is_some()) {

@@ -14,6 +14,7 @@ use milena_storage::{FsyncPolicy, LogConfig};
 
 use super::group_configs::GroupConfig;
 use super::listeners::{DEFAULT_LISTENER, DeclaredListeners, ListenerConfig};
+use super::scram_users::ScramUser;
 use super::security_config::SecurityConfig;
 use super::share_config::ShareConfig;
 use super::telemetry_config::TelemetryReceiver;
@@ -87,6 +88,9 @@ settings! {
         pub fetch_memory: usize = 64 << 20,
         /// TLS and SASL of the listeners. Change it with [`set`](Self::set).
         pub security: SecurityConfig = SecurityConfig::default(),
+        /// SCRAM users, which each start creates or updates. Kafka: `kafka-storage format --add-scram`.
+        #[doc(hidden)]
+        pub scram_users: Vec<ScramUser> = Vec::new(),
         /// Takes the metrics of clients (KIP-714). Without a receiver, the broker does not announce the APIs for them.
         pub telemetry_receiver: Option<TelemetryReceiver> = None,
     }

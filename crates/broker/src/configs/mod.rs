@@ -36,6 +36,7 @@ pub use loggers::on_log_levels;
 pub(crate) use loggers::{LOG_LEVELS, LogLevels};
 pub(crate) use pattern::compile_pattern;
 pub(crate) use quota_index::{ClientQuotaEntity, QuotaEntityType, QuotaType};
+pub use scram_users::ScramUser;
 pub use security_config::SecurityConfig;
 pub(crate) use security_config::{is_secret_setting, split_listener_prefix};
 pub(crate) use settings::UpdateMode;

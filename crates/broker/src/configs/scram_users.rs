@@ -1,13 +1,25 @@
 //! The SCRAM credentials in the table of settings.
 
-use milena_security::SecretBytes;
 use milena_security::hash::{Hash, random_text};
 use milena_security::sasl::Mechanism;
+use milena_security::{Secret, SecretBytes};
 use milena_server_security::{CredentialStore, ScramCredential};
 
 use super::dynamic_settings::{DynamicSettings, SettingResource};
 
 const DECOY_KEY: &str = "scram.decoy.key";
+
+/// The password of a user for one SCRAM mechanism.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct ScramUser {
+    /// The name, without `User:`.
+    pub name: String,
+    /// The hash function of the mechanism.
+    pub hash: Hash,
+    /// The broker saves only its salted hash.
+    pub password: Secret,
+}
 
 impl DynamicSettings {
     /// Sets the credential of a user. `None` removes it.

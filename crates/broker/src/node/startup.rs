@@ -73,11 +73,10 @@ pub(crate) fn create_context(
                 SINGLE_BROKER_REGISTRY_FILE,
             );
             disk_reserve = store.reserve().clone();
-            Arc::new(ClusterRegistry::open_as(
-                store,
-                RegistryConfig::default(),
-                config.cluster_id.as_deref(),
-            )?)
+            let registry =
+                ClusterRegistry::open_as(store, RegistryConfig::default(), config.cluster_id.as_deref())?;
+            registry.set_passwords(&config.scram_users).map_err(to_broker_error)?;
+            Arc::new(registry)
         }
     };
     let configs = registry.configs().for_broker(config.node_id);

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use milena_server_security::ScramCredential;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::BrokerError;
 use crate::cluster_state::{ClusterState, changed_entries};
-use crate::configs::{DynamicSettings, SettingResource, SharedConfigs};
+use crate::configs::{DynamicSettings, ScramUser, SettingResource, SharedConfigs};
 use crate::faults::journal::{Journal, JournalPartition};
 use crate::metadata_cache::{BrokerInfo, is_internal_topic};
 use crate::replica_manager::{IntactLogs, LeaderlessLogs};
@@ -270,6 +271,18 @@ impl ClusterRegistry {
             listeners.values().for_each(|listener| listener(None));
         }
         Ok(response)
+    }
+
+    /// Creates SCRAM users, or replaces their passwords. It is slow, so call it only before the brokers register. Blocking.
+    pub(crate) fn set_passwords(&self, users: &[ScramUser]) -> Result<(), ClusterRegistryError> {
+        if users.is_empty() {
+            return Ok(());
+        }
+        self.alter_settings(|settings| {
+            for ScramUser { name, hash, password } in users {
+                settings.set_credential(name, *hash, Some(&ScramCredential::from_password(*hash, password)));
+            }
+        })
     }
 
     /// Replaces the saved cluster state. Blocking.
