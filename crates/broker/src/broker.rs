@@ -309,6 +309,7 @@ impl Broker {
     pub fn announcement(&self) -> RunningBroker {
         RunningBroker {
             bootstrap: self.bootstrap(),
+            local_addresses: vec![local_address(self.address())],
             pid: std::process::id(),
             cluster_id: self.cluster_id(),
             node_id: self.node_id(),
@@ -435,14 +436,20 @@ async fn bind(
     }
 }
 
+/// Returns the address at which this machine reaches a listener. Clients cannot connect to `0.0.0.0` or `[::]`.
+pub(crate) fn local_address(mut bound: SocketAddr) -> SocketAddr {
+    match bound.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => bound.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => bound.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    bound
+}
+
 fn to_bound_address(bound: &BoundListener) -> BoundAddress {
     let config = &bound.config;
-    // Clients cannot connect to 0.0.0.0 or [::]. Use the loopback address, since clients of an embedded broker are on this machine.
-    let own_host = || match bound.address.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.to_string(),
-        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.to_string(),
-        ip => ip.to_string(),
-    };
+    // By default, the clients of an embedded broker are on this machine.
+    let own_host = || local_address(bound.address).ip().to_string();
     let advertised_host = config.advertised_host.as_deref().and_then(bare_host).map(ToOwned::to_owned);
     let advertised = BrokerEndpoint {
         listener: config.name.clone(),

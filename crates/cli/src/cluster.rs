@@ -1,5 +1,6 @@
 //! The cluster that a command uses: the one of the bootstrap list, or the embedded broker of a data directory.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::args::Global;
 use crate::early_exit::EarlyExit;
-use crate::settings::SettingsFile;
+use crate::settings::{Property, SettingsFile};
 use crate::{data_dir, say};
 
 /// How often to check whether the command that runs the embedded broker still runs.
@@ -91,7 +92,7 @@ impl Cluster {
         })
     }
 
-    async fn embedded(dir: &Path, settings: SettingsFile) -> anyhow::Result<Self> {
+    async fn embedded(dir: &Path, mut settings: SettingsFile) -> anyhow::Result<Self> {
         let is_first_use = dir == Path::new(data_dir::DEFAULT) && !dir.exists();
         let found = start_or_join(dir).await?;
         if is_first_use {
@@ -111,7 +112,10 @@ impl Cluster {
                 successor: None,
                 early_exit: Arc::default(),
             },
-            StartedOrJoined::Joined(RunningBroker { pid, .. }) => {
+            StartedOrJoined::Joined(RunningBroker { pid, local_addresses, .. }) => {
+                if let Some(map) = address_map(&bootstrap, &local_addresses) {
+                    settings.add_default(Property::new("milena.address.map", &map))?;
+                }
                 let own = OwnBroker::default();
                 let take_over = take_over(dir.to_owned(), bootstrap.clone(), Arc::clone(&own));
                 let origin = Origin::Joined { dir: dir.to_owned(), pid };
@@ -214,6 +218,21 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         TemporaryBroker { port: broker.address().port() }.write(dir);
     }
     Ok(found)
+}
+
+/// Returns the `milena.address.map` for brokers that advertise other addresses than they listen on, if there are any.
+///
+/// A broker in a container may listen on port 9092 and advertise `localhost:55012`, which is its port on the host. A command inside the
+/// container cannot connect to that address.
+fn address_map(bootstrap: &str, local_addresses: &[SocketAddr]) -> Option<String> {
+    let mut entries = Vec::new();
+    for (advertised, local) in bootstrap.split(',').zip(local_addresses) {
+        let is_localhost = local.ip().is_loopback() && advertised == format!("localhost:{}", local.port());
+        if !is_localhost && advertised != local.to_string() {
+            entries.push(format!("{advertised}={local}"));
+        }
+    }
+    (!entries.is_empty()).then(|| entries.join(","))
 }
 
 /// Describes a broker that a command runs only for its own duration. Stored in the data directory.

@@ -14,12 +14,17 @@ const WIDTH: usize = 120;
 const LABEL_WIDTH: usize = 9;
 
 pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Outcome> {
-    // Starting the embedded broker would change its directory.
-    if global.bootstrap().is_none() && milena_broker::discovery::running(&global.data).is_none() {
-        let dir = global.data.display();
-        anyhow::bail!("no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE");
+    let mut global = global.clone();
+    if global.bootstrap().is_none() {
+        // Starting the embedded broker would change its directory.
+        let Some(broker) = milena_broker::discovery::running(&global.data) else {
+            let dir = global.data.display();
+            anyhow::bail!("no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE");
+        };
+        // Other commands would find the brokers even if they advertise a wrong address. The doctor must see what other clients see.
+        global.set_bootstrap(broker.bootstrap);
     }
-    let report = Cluster::with(global, async |cluster| {
+    let report = Cluster::with(&global, async |cluster| {
         let doctor = client::doctor(cluster, &args.properties.properties);
         doctor.topics(&args.topics).groups(&args.groups).run().await.map_err(client::usage)
     })

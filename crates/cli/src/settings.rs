@@ -151,6 +151,16 @@ impl SettingsFile {
         Ok(file)
     }
 
+    /// Adds a setting that those of the file override.
+    ///
+    /// # Errors
+    /// No client has the setting.
+    pub(crate) fn add_default(&mut self, setting: Property) -> anyhow::Result<()> {
+        let clients = properties::clients_of(&setting.key)?;
+        self.settings.insert(0, (setting, clients));
+        Ok(())
+    }
+
     /// Whether the file has settings for TLS or a login.
     pub(crate) fn is_secured(&self) -> bool {
         self.settings.iter().any(|(setting, _)| setting.is_secure_protocol())

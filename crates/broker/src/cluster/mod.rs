@@ -33,6 +33,7 @@ use self::runtime::ClusterRuntime;
 use self::scenario::ScenarioHistory;
 use self::secured::{ADMIN, CLIENT, SecuredSetup};
 use self::service::RunningService;
+use crate::broker::local_address;
 use crate::configs::ListenerConfig;
 use crate::control_plane::controller::{Controller, ControllerError, CreateTopic, TopicSelector};
 use crate::control_plane::registry::{
@@ -315,8 +316,10 @@ impl EmbeddedCluster {
 
     /// The description of this cluster that other processes find in the data directory.
     fn announcement(&self) -> RunningBroker {
+        let first_listeners = self.members.values().filter_map(|member| member.config.listeners.first());
         RunningBroker {
             bootstrap: self.bootstrap(),
+            local_addresses: first_listeners.map(|listener| local_address(listener.bind)).collect(),
             pid: std::process::id(),
             cluster_id: self.cluster_id(),
             node_id: self.members.keys().next().copied().unwrap_or_default(),

@@ -10,6 +10,7 @@
 //! ```
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use milena_storage::fs::{
@@ -38,6 +39,10 @@ const ADDRESS_FILE_MAX: usize = 64 * 1024;
 pub struct RunningBroker {
     /// The bootstrap servers for clients, `host:port`, separated by commas.
     pub bootstrap: String,
+    /// The addresses at which this machine reaches the brokers of `bootstrap`, in the same order. They differ from those if a broker
+    /// advertises an address that is only valid elsewhere, such as the published port of its container.
+    #[serde(default)]
+    pub local_addresses: Vec<SocketAddr>,
     /// The id of its process.
     pub pid: u32,
     /// The id of its cluster.
@@ -210,6 +215,7 @@ mod tests {
         assert_eq!(DataDirState::of(&path).unwrap(), DataDirState::Busy);
         let broker = RunningBroker {
             bootstrap: "127.0.0.1:9092".to_owned(),
+            local_addresses: Vec::new(),
             pid: 7,
             cluster_id: "c".to_owned(),
             node_id: 1,

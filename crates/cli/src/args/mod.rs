@@ -185,6 +185,11 @@ impl Global {
         of_file.or(self.bootstrap.as_deref()).filter(|list| !list.trim().is_empty())
     }
 
+    /// Acts as if the command line had `-b list`.
+    pub(crate) fn set_bootstrap(&mut self, list: String) {
+        (self.bootstrap, self.is_bootstrap_explicit) = (Some(list), true);
+    }
+
     /// Reads the file of `-F`. Without it, a command for the secured cluster of the data directory logs in as its administrator.
     ///
     /// # Errors
