@@ -1,6 +1,6 @@
-//! Parses sasl.jaas.config. The text contains passwords, so an error has the position and never the text.
+//! Parses sasl.jaas.config, and Java's JAAS files. The text contains passwords, so an error has the position and never the text.
 //!
-//! Kafka: `JaasConfig`.
+//! Kafka: `JaasConfig`. Java: `ConfigFile`.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,16 @@ impl LoginModule {
     /// # Errors
     /// The syntax is invalid.
     pub fn parse(text: &str) -> Result<Self> {
-        let mut scanner = Scanner { rest: text, position: 1 };
+        let mut scanner = Scanner { rest: text, position: 1, source: "sasl.jaas.config" };
+        let module = Self::read(&mut scanner)?;
+        scanner.skip_comments()?;
+        if !scanner.rest.is_empty() {
+            return Err(scanner.expected("only one login module, but the text continues"));
+        }
+        Ok(module)
+    }
+
+    fn read(scanner: &mut Scanner<'_>) -> Result<Self> {
         let class = scanner.read_word("the class of a login module", |_| true)?;
         let name = class.rsplit('.').next().unwrap_or(class).to_owned();
         let is_flag = |word: &str| FLAGS.iter().any(|flag| flag.eq_ignore_ascii_case(word));
@@ -41,10 +50,6 @@ impl LoginModule {
             module.positions.insert(key.clone(), position);
             module.options.insert(key, scanner.read_value("a value")?);
         }
-        scanner.skip_comments()?;
-        if !scanner.rest.is_empty() {
-            return Err(scanner.expected("only one login module, but the text continues"));
-        }
         Ok(module)
     }
 
@@ -54,25 +59,61 @@ impl LoginModule {
     /// An option is left. Its key could be a part of a password without quotes, so the error has only its position.
     pub fn reject_other_options(&self, known: &str) -> Result<()> {
         match self.options.keys().filter_map(|key| self.positions.get(key)).min() {
-            Some(position) => Err(invalid(&format!("unknown option at character {position}: use {known}"))),
+            Some(position) => Err(SecurityError::new(format!(
+                "invalid sasl.jaas.config: unknown option at character {position}: use {known}"
+            ))),
             None => Ok(()),
         }
     }
 }
 
-fn invalid(problem: &str) -> SecurityError {
-    SecurityError::new(format!("invalid sasl.jaas.config: {problem}"))
+/// A login module in a JAAS file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileModule {
+    /// The name of the entry that contains it, such as `KafkaServer`.
+    pub entry: String,
+    /// The class without its package.
+    pub name: String,
+    /// The text of the module, which is a valid sasl.jaas.config.
+    pub text: Secret,
+}
+
+/// Returns the modules of a file for `java.security.auth.login.config`, in their order. Its entries have the form `NAME { MODULES };`.
+///
+/// # Errors
+/// The syntax is invalid.
+pub fn parse_file(text: &str) -> Result<Vec<FileModule>> {
+    let mut scanner = Scanner { rest: text, position: 1, source: "JAAS file" };
+    let mut modules = Vec::new();
+    loop {
+        scanner.skip_comments()?;
+        if scanner.rest.is_empty() {
+            return Ok(modules);
+        }
+        let entry = scanner.read_entry_name()?;
+        while !scanner.skip_char('}')? {
+            let start = scanner.rest;
+            let name = LoginModule::read(&mut scanner)?.name;
+            let text = start[..start.len() - scanner.rest.len()].into();
+            modules.push(FileModule { entry: entry.to_owned(), name, text });
+        }
+        if !scanner.skip_char(';')? {
+            return Err(scanner.expected("`;` after `}`"));
+        }
+    }
 }
 
 struct Scanner<'a> {
     rest: &'a str,
     /// The number of the next character, from 1.
     position: usize,
+    /// What the text is, for errors.
+    source: &'static str,
 }
 
 impl<'a> Scanner<'a> {
     fn expected(&self, what: &str) -> SecurityError {
-        invalid(&format!("expected {what} at character {}", self.position))
+        SecurityError::new(format!("invalid {}: expected {what} at character {}", self.source, self.position))
     }
 
     fn advance(&mut self, bytes: usize) -> &'a str {
@@ -114,6 +155,16 @@ impl<'a> Scanner<'a> {
             return Err(self.expected(what));
         }
         Ok(self.advance(word.len()))
+    }
+
+    /// Reads `NAME {`.
+    fn read_entry_name(&mut self) -> Result<&'a str> {
+        let end = self.rest.find(|c: char| c.is_whitespace() || "{/".contains(c));
+        let name = self.advance(end.unwrap_or(self.rest.len()));
+        if name.is_empty() || !self.skip_char('{')? {
+            return Err(self.expected("an entry such as `KafkaServer {`"));
+        }
+        Ok(name.trim_matches('"'))
     }
 
     /// Reads a word, or a text in quotes with the escapes of Java's `StreamTokenizer`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use milena_security::Secret;
 use milena_security::hash::Hash;
-use milena_security::jaas::LoginModule;
+use milena_security::jaas::{self, LoginModule};
 use milena_security::login::{Assertion, AssertionSigner};
 use milena_security::sasl::oauthbearer::InitialResponse;
 use milena_security::sasl::plain::PlainMessage;
@@ -119,6 +119,31 @@ fn security_28_jaas_syntax_of_java_is_parsed() {
     let options: Vec<_> =
         module.options.iter().map(|(key, value)| (key.as_str(), value.expose().as_str())).collect();
     assert_eq!(options, [("a", "x\"y\\"), ("b", "it\"s; // A\t"), ("c", "bare-word_1"), ("d", "")]);
+}
+
+#[test]
+fn jaas_file_is_split_into_its_modules() {
+    let text = r#"// users
+        KafkaServer{ a.PlainLoginModule required user_a="};"; /* } */ a.ScramLoginModule required;};
+        Empty {};
+        public.KafkaServer { a.PlainLoginModule required; };"#;
+    let modules = jaas::parse_file(text).unwrap();
+    let found: Vec<_> = modules.iter().map(|module| (&*module.entry, &**module.text.expose())).collect();
+    let expected = [
+        ("KafkaServer", r#"a.PlainLoginModule required user_a="};";"#),
+        ("KafkaServer", "a.ScramLoginModule required;"),
+        ("public.KafkaServer", "a.PlainLoginModule required;"),
+    ];
+    assert_eq!(found, expected);
+    for (text, expected) in [
+        ("secret", "an entry such as `KafkaServer {` at character 7"),
+        ("A { M required;", "the class of a login module at character 16"),
+        ("A { M required p=secret };", "`=` at character 26"),
+        ("A {}", "`;` after `}` at character 5"),
+    ] {
+        let error = jaas::parse_file(text).unwrap_err().to_string();
+        assert_eq!(error, format!("invalid JAAS file: expected {expected}"));
+    }
 }
 
 #[test]
