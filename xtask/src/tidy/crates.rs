@@ -44,6 +44,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
             "milena-incident",
             "milena-protocol",
             "milena-schemas",
+            "milena-security",
         ],
     ),
 ];

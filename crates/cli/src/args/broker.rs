@@ -39,8 +39,8 @@ pub(crate) struct BrokerArgs {
     /// an unsupported security setting prevents the broker from starting
     #[arg(value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Read settings from the environment variables of Kafka's container image, such as CLUSTER_ID and KAFKA_NUM_PARTITIONS. They override
-    /// FILE
+    /// Read settings from the environment variables of Kafka's container images, such as CLUSTER_ID, KAFKA_NUM_PARTITIONS or Bitnami's
+    /// KAFKA_CFG_NUM_PARTITIONS, and the logins from a JAAS file in KAFKA_OPTS. They override FILE
     #[arg(long)]
     pub(crate) from_env: bool,
     /// The number of brokers. Each has its own directory and port, and the ids start at 1 [default: the number of brokers in the data

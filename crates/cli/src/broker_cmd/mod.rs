@@ -1,6 +1,8 @@
 //! `milena broker`: runs a broker until it is stopped. The module `several` runs a cluster.
 
+mod broker_settings;
 mod image_variables;
+mod jaas_file;
 mod metrics_page;
 mod pushed_metrics;
 mod setup;

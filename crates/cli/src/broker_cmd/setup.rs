@@ -1,6 +1,6 @@
 //! [`BrokerSetup`]: the settings of `milena broker`, from Kafka's file, the variables of its image, and the command line.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,8 @@ use milena::properties::{self, ConfigProviders};
 use milena_broker::config::ListenerConfig;
 use milena_broker::{BrokerConfig, EmbeddedClusterBuilder};
 
-use super::image_variables;
+use super::broker_settings::BrokerSettings;
+use super::image_variables::{self, ImageVariables};
 use crate::args::{BrokerArgs, Global};
 use crate::settings::Property;
 use crate::{in_one_line, say, usage_error};
@@ -48,16 +49,26 @@ impl BrokerSetup {
     /// # Errors
     /// The file cannot be read, or a setting is invalid.
     pub(super) async fn read(global: &Global, args: &BrokerArgs) -> anyhow::Result<Self> {
-        let mut merged = read_kafkas_settings(args).map_err(|error| usage_error(in_one_line(&error)))?;
-        merged.extend(args.properties.iter().map(|setting| (setting.key.clone(), setting.clone())));
         let host = args.host.as_deref().unwrap_or(DEFAULT_HOST);
         let default_port = if args.stdio { 0 } else { DEFAULT_PORT };
         let first = resolve(host, args.port.unwrap_or(default_port)).await?;
+        let invalid = |error| usage_error(in_one_line(&error));
+        let image = args.from_env.then(ImageVariables::of_process);
+        let is_on_one_address = args.host.is_some() && !first.ip().is_unspecified();
+        let mut merged = read_kafkas_settings(args, image.as_ref(), is_on_one_address).map_err(invalid)?;
+        for setting in &args.properties {
+            merged.set(setting.clone());
+        }
+        // This comes before the broker sees the setting, because it would fail on a name that only resolves in another network.
+        if let Some(listeners) = merged.get("listeners").filter(|_| args.host.is_some()) {
+            let host = if first.is_ipv6() { format!("[{}]", first.ip()) } else { first.ip().to_string() };
+            merged.set(Property::new("listeners", &image_variables::with_host(listeners, &host)));
+        }
         let addresses = ListenerOptions {
             first,
             advertised_host: args.advertised_host(first),
-            has_listeners: merged.contains_key("listeners"),
-            has_advertised_listeners: merged.contains_key("advertised.listeners"),
+            has_listeners: merged.contains("listeners"),
+            has_advertised_listeners: merged.contains("advertised.listeners"),
             has_host: args.host.is_some(),
             port: args.port,
             advertise: args.advertise.clone(),
@@ -66,10 +77,14 @@ impl BrokerSetup {
         (listener.bind, listener.advertised_host) = (first, addresses.advertised_host.clone());
         let mut config = BrokerConfig::new(&global.data);
         (config.listeners, config.fsync) = (vec![listener], args.fsync);
-        config.cluster_id = std::env::var("CLUSTER_ID").ok().filter(|id| args.from_env && !id.is_empty());
+        if let Some(image) = &image {
+            config.cluster_id = image.cluster_id();
+            config.scram_users = image.users().map_err(invalid)?;
+        }
 
         let (mut settings, mut ignored) = (Vec::new(), BTreeSet::new());
-        for (key, setting) in merged {
+        for setting in merged.into_properties() {
+            let key = setting.key.clone();
             let is_known =
                 if matches!(&*key, "log.dirs" | "log.dir") && (args.memory || global.is_data_explicit) {
                     Ok(false)
@@ -107,6 +122,7 @@ impl BrokerSetup {
         args: &BrokerArgs,
         brokers: i32,
     ) -> anyhow::Result<EmbeddedClusterBuilder> {
+        check_port_ranges(&self.config.listeners, brokers)?;
         builder = builder.brokers(brokers).listen(self.addresses.first);
         if let Some(host) = &self.addresses.advertised_host {
             builder = builder.advertised_host(host);
@@ -125,11 +141,12 @@ impl BrokerSetup {
             }
         }
         let (addresses, cluster_id) = (self.addresses.clone(), self.config.cluster_id.clone());
-        let fsync = self.config.fsync;
+        let (fsync, users) = (self.config.fsync, self.config.scram_users.clone());
         let receiver = self.config.telemetry_receiver.clone();
         Ok(builder.configure(move |config| {
             (config.fsync, config.cluster_id) = (fsync, cluster_id.clone());
             config.telemetry_receiver.clone_from(&receiver);
+            config.scram_users.clone_from(&users);
             // `report_ignored` names them.
             config.ignored_settings.clear();
             let further = if brokers == 1 { 0 } else { u16::try_from(config.node_id - 1).unwrap_or(0) };
@@ -163,11 +180,8 @@ impl ListenerOptions {
     }
 
     fn move_listener(&self, listener: &mut ListenerConfig, is_first: bool, further: u16) {
-        if self.has_host {
-            listener.bind.set_ip(self.first.ip());
-            if !self.has_advertised_listeners {
-                listener.advertised_host.clone_from(&self.advertised_host);
-            }
+        if self.has_host && !self.has_advertised_listeners {
+            listener.advertised_host.clone_from(&self.advertised_host);
         }
         if let Some(port) = self.port.filter(|port| is_first || *port == 0) {
             // If the advertised port differs from the listener's, the user is forwarding it, so leave it unchanged.
@@ -184,27 +198,54 @@ fn is_on_command_line(args: &BrokerArgs, key: &str) -> bool {
     args.properties.iter().any(|setting| setting.key == key)
 }
 
-/// Returns the settings of the file, overridden by those of the environment. Resolves their references to secrets.
-fn read_kafkas_settings(args: &BrokerArgs) -> anyhow::Result<BTreeMap<String, Property>> {
-    let mut of_image = Vec::new();
-    if args.from_env {
-        let to_text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
-        of_image = image_variables::to_settings(
-            std::env::vars_os().map(|(name, value)| (to_text(name), to_text(value))),
-        )?;
-    }
-    let of_file = args.file.as_deref().map(read_file).transpose()?.unwrap_or_default();
-    let all = image_variables::default_listeners(&of_image).into_iter().chain(of_file).chain(of_image);
-    let all: BTreeMap<String, Property> = all.map(|setting| (setting.key.clone(), setting)).collect();
-    let (mut providers, mut settings) = (ConfigProviders::standard(), BTreeMap::new());
-    for (key, setting) in all {
-        if !providers.set(&key, &setting.value)? {
-            settings.insert(key, setting);
+/// Each further broker of a cluster uses the next port of each listener, so those of two listeners can collide.
+fn check_port_ranges(listeners: &[ListenerConfig], brokers: i32) -> anyhow::Result<()> {
+    let mut ports: Vec<_> = listeners.iter().map(|listener| (listener.bind.port(), &listener.name)).collect();
+    ports.retain(|(port, _)| *port != 0);
+    ports.sort();
+    for ((port, name), (next_port, next_name)) in ports.iter().zip(ports.iter().skip(1)) {
+        let last = i32::from(*port) + brokers - 1;
+        if brokers > 1 && i32::from(*next_port) <= last {
+            return Err(usage_error(format!(
+                "with {brokers} brokers, listener {name} needs the ports {port} to {last}, but listener {next_name} has {next_port}: \
+                 choose ports that are at least {brokers} apart"
+            )));
         }
     }
-    for (key, setting) in &mut settings {
-        let value = providers.resolve(setting.value.trim()).with_context(|| format!("`{key}`"))?;
-        *setting = Property { key: key.clone(), value };
+    Ok(())
+}
+
+/// Returns the settings of the file, overridden by those of the image's variables. Resolves their references to secrets.
+///
+/// `is_on_one_address` says that `--host` restricts the listeners, so the name of the machine may not lead to them.
+fn read_kafkas_settings(
+    args: &BrokerArgs,
+    image: Option<&ImageVariables>,
+    is_on_one_address: bool,
+) -> anyhow::Result<BrokerSettings> {
+    let of_file = args.file.as_deref().map(read_file).transpose()?.unwrap_or_default();
+    let of_image = image.map(ImageVariables::settings).transpose()?.unwrap_or_default();
+    let all: BrokerSettings = of_file.into_iter().chain(of_image).collect();
+    let (mut providers, mut unresolved) = (ConfigProviders::standard(), Vec::new());
+    for setting in all.into_properties() {
+        if !providers.set(&setting.key, &setting.value)? {
+            unresolved.push(setting);
+        }
+    }
+    let mut settings = BrokerSettings::default();
+    for Property { key, value } in &unresolved {
+        let value = providers.resolve(value.trim()).with_context(|| format!("`{key}`"))?;
+        settings.set(Property { key: key.clone(), value });
+    }
+    if let Some(image) = image {
+        if let Some(warning) = image_variables::check_whole_cluster(&settings)? {
+            say(&warning);
+        }
+        image.add_defaults(&mut settings, image.host_name().filter(|_| !is_on_one_address));
+        // As in Kafka, a sasl.jaas.config among the settings overrides the file.
+        for login in image.logins()? {
+            settings.set_default(login);
+        }
     }
     Ok(settings)
 }

@@ -148,3 +148,68 @@ fn unknown_setting_of_a_file_is_named_but_a_stray_line_is_not() {
         log.any(|line| line.ends_with("no effect here: entries that are not settings, zookeeper.connect"))
     );
 }
+
+/// Without `--host`, the name would stop the start.
+#[test]
+fn cluster_06_host_overrides_a_listener_whose_name_does_not_resolve() {
+    let variables = [
+        "KAFKA_CFG_LISTENERS=INSIDE://kafka.invalid:29092,CONTROLLER://kafka.invalid:29093",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER",
+    ];
+    let sandbox = Sandbox::new();
+    let mut broker =
+        sandbox.start_with_variables(&variables, &words("broker --from-env --port 0 --host 127.0.0.1"));
+    assert_serves(&sandbox, &broker.first_line());
+}
+
+#[test]
+fn cluster_11_commands_on_the_data_directory_reach_a_broker_that_advertises_another_address() {
+    for more in ["", " --brokers 2"] {
+        let sandbox = Sandbox::new();
+        let line = format!("broker --port 0 -X advertised.listeners=PLAINTEXT://outside.invalid:1{more}");
+        let mut broker = sandbox.start(&words(&line));
+        assert!(broker.first_line().starts_with("outside.invalid:1"));
+        sandbox.run_with(&["produce", "t"], "a\n").ok();
+        assert_eq!(sandbox.ok(&["consume", "t", "-e"]), "a\n");
+        assert_eq!(sandbox.run(&["doctor"]).status.code(), Some(1), "other clients cannot reach it");
+    }
+}
+
+#[test]
+fn security_57_users_of_a_jaas_file_and_of_bitnami_can_log_in() {
+    let jaas =
+        "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_ada=right; };";
+    let of_jaas = [
+        "KAFKA_OPTS=-Xmx1G -Djava.security.auth.login.config=server.conf -Dother=1",
+        "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN",
+    ];
+    let of_bitnami = ["KAFKA_CLIENT_USERS=ada", "KAFKA_CLIENT_PASSWORDS=right"];
+    for (users, mechanism, more) in
+        [(of_jaas, "PLAIN", ""), (of_bitnami, "PLAIN", ""), (of_bitnami, "SCRAM-SHA-512", " --memory")]
+    {
+        let sandbox = Sandbox::new();
+        sandbox.file("server.conf", jaas);
+        let others = [
+            "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://127.0.0.1:0",
+            "KAFKA_CFG_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer",
+        ];
+        let line = format!("broker --from-env{more}");
+        let mut broker = sandbox.start_with_variables(&[users, others].concat(), &words(&line));
+        let login = format!(
+            "-b {} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X sasl.username=ada -X sasl.password=",
+            broker.first_line()
+        );
+        let create = |password| sandbox.run(&words(&format!("topics create t {login}{password}"))).stderr;
+        let (of_wrong, of_right) = (create("wrong"), create("right"));
+        assert!(of_wrong.contains("SASL_AUTHENTICATION_FAILED"), "{of_wrong}");
+        assert!(of_right.contains("AUTHORIZATION_FAILED"), "no ACL allows it: {of_right}");
+    }
+}
+
+#[test]
+fn cluster_10_listeners_whose_ports_collide_in_a_cluster_are_refused() {
+    let line = "broker --brokers 3 -X listeners=PLAINTEXT://:9092,SSL://:9094";
+    let error = Sandbox::new().run(&words(line)).error(2);
+    assert!(error.contains("PLAINTEXT needs the ports 9092 to 9094, but listener SSL has 9094"), "{error}");
+}
