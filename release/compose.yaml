@@ -1,31 +1,37 @@
-# Three brokers in one container, for other containers and for this machine. See docs/platforms.md.
+# Three brokers in one container, for other containers and for this machine. docs/image.md says how to build the image.
 #
-#   docker compose -f release/compose.yaml up --build
+#   docker compose -f release/compose.yaml up --wait
 #   docker compose -f release/compose.yaml exec kafka milena cluster kill 2
 name: milena
 
 services:
   kafka:
-    build: ..
-    # Each broker uses the next ports.
-    command: [broker, --from-env, --brokers, "3", --topic, "orders:6"]
+    image: milena:0.1.0
+    # The name is not ours in any registry.
+    pull_policy: never
     environment:
-      KAFKA_LISTENERS: HOST://0.0.0.0:9092,CONTAINERS://0.0.0.0:19092
+      MILENA_BROKERS: 3
+      MILENA_SCHEMA_REGISTRY_PORT: 8081
+      # The log has the link, with its token.
+      MILENA_UI_PORT: 8092
+      # Each further broker uses the next ports.
       KAFKA_ADVERTISED_LISTENERS: HOST://localhost:9092,CONTAINERS://kafka:19092
       KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: HOST:PLAINTEXT,CONTAINERS:PLAINTEXT
     ports:
       - 127.0.0.1:9092-9094:9092-9094
+      - 127.0.0.1:8081:8081
+      - 127.0.0.1:8092:8092
     volumes:
-      - data:/data
-    healthcheck:
-      test: [CMD, milena, -b, "localhost:9092,localhost:9093,localhost:9094", topics, describe, orders]
-      interval: 2s
-      retries: 30
+      - data:/var/lib/kafka/data
 
   # Put your service here.
   reader:
-    build: ..
-    command: [-b, "kafka:19092,kafka:19093,kafka:19094", consume, -t, orders, -g, reader, -o, beginning]
+    image: milena:0.1.0
+    pull_policy: never
+    command: kafka-console-consumer --bootstrap-server kafka:19092,kafka:19093,kafka:19094 --topic orders --group reader --from-beginning
+    # The image's health check is for a broker.
+    healthcheck:
+      disable: true
     depends_on:
       kafka:
         condition: service_healthy

@@ -16,6 +16,8 @@ mod control;
 mod copy;
 mod doctor;
 mod groups;
+#[cfg(target_os = "linux")]
+mod image_tools;
 mod incident;
 mod kafka_setup;
 mod kcat;
