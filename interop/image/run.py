@@ -1,0 +1,222 @@
+#!/usr/bin/env python3
+"""Tests the container image (Linux). Build it first with `release/run TARGET image`. The arguments name parts; without any, all run.
+
+  image                 It starts, stops, keeps its records, and has our three variables. Prints the time until it is ready.
+  scripts               It runs the start scripts of the modules for Rust and .NET, which are replayed here, and Confluent's key stores.
+  go java node python   The unmodified Kafka module of Testcontainers starts it, and a client produces, and consumes in a group.
+
+Needs `docker`, for which Podman's API will do, keytool, and the toolchain of each language. If the engine has no registry to pull from,
+set TESTCONTAINERS_RYUK_DISABLED=true.
+"""
+
+import contextlib
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+import uuid
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+REPOSITORY = HERE.parents[1]
+WORK = REPOSITORY / "target/image-tests"
+KEYS = WORK / "keys"
+IMAGE = "milena:" + re.search(r'^version = "(.*)"', (REPOSITORY / "Cargo.toml").read_text(), re.MULTILINE)[1]
+# Some modules read the tag as the version of Confluent's image, and offer KRaft only for a recent one.
+IMAGE_WITH_VERSION_8 = "milena-test:8.0.0"
+READY = "Kafka Server started"
+
+
+def execute(*command, **options):
+    subprocess.run(list(map(str, command)), check=True, **options)
+
+
+def docker(*arguments, text=None):
+    return subprocess.run(["docker", *map(str, arguments)], input=text, stdout=subprocess.PIPE, text=True, check=True, timeout=120).stdout
+
+
+def logs(name):
+    return subprocess.run(["docker", "logs", name], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+
+
+def wait_until(what, condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.1)
+
+
+@contextlib.contextmanager
+def container(variables=(), options=(), command=(), ready=READY):
+    name = f"milena-image-test-{uuid.uuid4().hex[:8]}"
+    try:
+        docker("run", "--detach", "--name", name, *(f"--env={variable}" for variable in variables), *options, IMAGE, *command)
+        wait_until(ready, lambda: ready in logs(name))
+        yield name
+    except BaseException:
+        print(logs(name), file=sys.stderr)
+        raise
+    finally:
+        docker("rm", "--force", "--volumes", name)
+
+
+def shell(name, script):
+    return docker("exec", name, "sh", "-ec", script)
+
+
+def published(name, port):
+    return "127.0.0.1:" + docker("port", name, f"{port}/tcp").split()[0].rsplit(":", 1)[1]
+
+
+def exit_code(name):
+    return int(docker("wait", name))
+
+
+def assert_serves(name, connection):
+    shell(name, f"echo created | kafka-console-producer {connection} --topic orders")
+    assert shell(name, f"kafka-console-consumer {connection} --topic orders --partition 0 --offset 0 --max-messages 1") == "created\n"
+
+
+def run_health_checks(stop):
+    """Podman leaves health checks to systemd, so without systemd it never runs them."""
+    while not stop.wait(1):
+        names = subprocess.run(["podman", "ps", "--quiet", "--filter=health=starting"], capture_output=True, text=True).stdout
+        for name in names.split():
+            subprocess.run(["podman", "healthcheck", "run", name], capture_output=True)
+
+
+def make_keys():
+    shutil.rmtree(KEYS, ignore_errors=True)
+    KEYS.mkdir(parents=True)
+    store = ["-alias", "broker", "-storepass", "changeit", "-keystore", KEYS / "broker.p12"]
+    execute("keytool", "-genkeypair", *store, "-keyalg", "RSA", "-dname", "CN=localhost", "-ext", "SAN=dns:localhost,ip:127.0.0.1")
+    execute("keytool", "-exportcert", *store, "-rfc", "-file", KEYS / "broker.pem")
+    (KEYS / "password").write_text("changeit\n")
+
+
+def seconds_until_ready(name):
+    """Compares the engine's time of the start with its time of the line in the log."""
+    line = next(line for line in docker("logs", "--timestamps", name).splitlines() if READY in line)
+    times = [line.split()[0], docker("inspect", "--format={{json .State.StartedAt}}", name).strip('"\n')]
+    ready_at, started_at = (float(subprocess.check_output(["date", "+%s.%N", "--date", text])) for text in times)
+    return ready_at - started_at
+
+
+def image():
+    volume = f"milena-image-test-{uuid.uuid4().hex[:8]}"
+    times = []
+    try:
+        for expected in ["1\n", "1\n2\n", "1\n2\n3\n"]:
+            with container(options=[f"--volume={volume}:/var/lib/kafka/data"]) as name:
+                times.append(seconds_until_ready(name))
+                wait_until("the health check", lambda: docker("inspect", "--format={{.State.Health.Status}}", name) == "healthy\n")
+                assert shell(name, "id -u") == "1000\n"
+                assert shell(name, f"echo {len(times)} | milena produce t >/dev/null; milena consume t -e") == expected
+                docker("stop", "--timeout=30", name)
+                assert exit_code(name) == 0
+    finally:
+        docker("volume", "rm", "--force", volume)
+
+    variables = ["MILENA_BROKERS=3", "MILENA_SCHEMA_REGISTRY_PORT=8081", "MILENA_UI_PORT=8092", "MILENA_UI_TOKEN=" + uuid.uuid4().hex]
+    with container(variables, ["--publish=127.0.0.1::8081", "--publish=127.0.0.1::8092"]) as name:
+        of_cluster = seconds_until_ready(name)
+        assert urllib.request.urlopen(f"http://{published(name, 8081)}/subjects").read() == b"[]"
+        browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+        assert b"<html" in browser.open(f"http://{published(name, 8092)}/?token={variables[-1].split('=')[1]}").read()
+        shell(name, "milena cluster kill 1")
+        assert_serves(name, "--bootstrap-server localhost:9093")
+        docker("stop", "--timeout=30", name)
+        assert exit_code(name) == 0
+
+    with container(["KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093"], ready="MILENA_BROKERS=3") as name:
+        assert exit_code(name) == 2
+    print(f"ready after {statistics.median(times):.2f} s, and with three brokers, the registry and the console after {of_cluster:.2f} s")
+
+
+def scripts():
+    two_listeners = ["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT", "KAFKA_INTER_BROKER_LISTENER_NAME=BROKER"]
+    variables = [*two_listeners, "KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"]
+    addresses = "PLAINTEXT://outside:1,BROKER://localhost:9092"
+    zookeeper = "echo clientPort=2181 >zookeeper.properties; zookeeper-server-start zookeeper.properties &"
+
+    def assert_advertises(name):
+        assert "outside:1 (id: 1" in shell(name, "kafka-broker-api-versions --bootstrap-server localhost:9093")
+        assert_serves(name, "--bootstrap-server localhost:9092")
+
+    # Rust with Confluent's image starts the broker first, and changes its addresses afterwards.
+    start = f"{zookeeper} . /etc/confluent/docker/bash-config && /etc/confluent/docker/configure && /etc/confluent/docker/launch"
+    with container(variables, command=["/bin/bash", "-c", start], ready="Creating new log file") as name:
+        change = f"--entity-type brokers --entity-name 1 --add-config 'advertised.listeners=[{addresses}]'"
+        shell(name, f"kafka-configs --alter --bootstrap-server 0.0.0.0:9092 {change}")
+        wait_until("the restart", lambda: "Checking need to trigger auto leader balancing" in logs(name))
+        assert_advertises(name)
+    # Rust with Apache's image writes its script as the image's user. .NET leaves a comma after the last address.
+    for script, ready in [
+        (f"export KAFKA_ADVERTISED_LISTENERS={addresses}; /etc/kafka/docker/run", READY),
+        (f"export KAFKA_ADVERTISED_LISTENERS={addresses},; exec /etc/kafka/docker/run", "Transitioning from RECOVERY to RUNNING"),
+        (
+            f"echo '' >/etc/confluent/docker/ensure; {zookeeper} KAFKA_ADVERTISED_LISTENERS={addresses} exec /etc/confluent/docker/run",
+            "[KafkaServer id=1] started",
+        ),
+    ]:
+        start = 'printf "%s" "$0" >/opt/kafka/start.sh; chmod 755 /opt/kafka/start.sh; /opt/kafka/start.sh'
+        with container(variables, command=["bash", "-c", start, script], ready=ready) as name:
+            assert_advertises(name)
+
+    make_keys()
+    stores = ["KEYSTORE_FILENAME=broker.p12", "KEYSTORE_CREDENTIALS=password", "KEY_CREDENTIALS=password"]
+    variables = ["KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093", *(f"KAFKA_SSL_{store}" for store in stores)]
+    with container(variables, [f"--volume={KEYS}:/etc/kafka/secrets:ro"]) as name:
+        shell(name, "printf 'security.protocol=SSL\\nssl.truststore.type=PEM\\nssl.truststore.location=/etc/kafka/secrets/broker.pem' >tls")
+        assert_serves(name, "--bootstrap-server localhost:9093 --command-config tls")
+
+
+def go():
+    execute("go", "run", ".", IMAGE, cwd=HERE / "go")
+
+
+def java():
+    class_path = WORK / "class-path"
+    execute("mvn", "-q", "-B", "dependency:build-classpath", f"-Dmdep.outputFile={class_path}", cwd=HERE / "java")
+    execute("java", "-XX:TieredStopAtLevel=1", "-cp", class_path.read_text(), HERE / "java/Main.java", IMAGE, IMAGE_WITH_VERSION_8)
+
+
+def node():
+    make_keys()
+    shutil.copytree(HERE / "node", WORK / "node", dirs_exist_ok=True)
+    execute("npm", "install", "--silent", "--ignore-scripts", cwd=WORK / "node")
+    execute("node", "main.js", IMAGE, IMAGE_WITH_VERSION_8, KEYS, cwd=WORK / "node")
+
+
+def python():
+    execute(sys.executable, "-m", "venv", WORK / "python")
+    execute(WORK / "python/bin/pip", "install", "--quiet", "-r", HERE / "python/requirements.txt")
+    execute(WORK / "python/bin/python", HERE / "python/main.py", IMAGE, IMAGE_WITH_VERSION_8)
+
+
+def main():
+    parts = {part.__name__: part for part in [image, scripts, go, java, node, python]}
+    names = sys.argv[1:] or list(parts)
+    if not set(names) <= set(parts):
+        sys.exit(__doc__)
+    WORK.mkdir(parents=True, exist_ok=True)
+    docker("tag", IMAGE, IMAGE_WITH_VERSION_8)
+    stop = threading.Event()
+    if "Podman" in docker("version") and not Path("/run/systemd/system").exists():
+        threading.Thread(target=run_health_checks, args=[stop]).start()
+    try:
+        for name in names:
+            print(f"== {name}", flush=True)
+            parts[name]()
+    finally:
+        stop.set()
+        docker("rmi", IMAGE_WITH_VERSION_8)
+    print(f"passed: {', '.join(names)}")
+
+
+if __name__ == "__main__":
+    main()
