@@ -74,6 +74,7 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v5
         with:
+          pattern: "!image-*"
           path: target/packages
           merge-multiple: true
       - name: Make the packages depend on all platforms
@@ -88,17 +89,43 @@ jobs:
           if-no-files-found: error
 
   image:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    needs: packages
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: x86_64-unknown-linux-musl, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm }
+    name: image for ${{ matrix.target }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
     env:
-      COMPOSE_FILE: release/compose.yaml
+      TARGET: ${{ matrix.target }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Start the example
-        run: docker compose up --build --wait
-      - name: Send a record from one container to another
+      - uses: actions/download-artifact@v5
+        with:
+          name: ${{ matrix.target }}
+          path: target/packages
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "17"
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: interop/image/go/go.mod
+          cache: false
+      - name: Build the image and test it
         run: |
-          echo hello | docker compose exec -T kafka milena produce -t orders
-          timeout 60 bash -c 'until docker compose logs reader | grep -q hello; do sleep 1; done'
+          rustup toolchain install
+          tar -xf target/packages/milena-*-"$TARGET".tar.gz -C "$RUNNER_TEMP" --strip-components=1
+          BINARY="$RUNNER_TEMP/bin/milena" release/run "$TARGET" image
+          interop/image/run.py
+          docker save milena | gzip >"$RUNNER_TEMP/milena-image-$TARGET.tar.gz"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.target }}
+          path: ${{ runner.temp }}/milena-image-${{ matrix.target }}.tar.gz
+          if-no-files-found: error
