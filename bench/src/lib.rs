@@ -4,6 +4,7 @@ mod bench;
 mod check;
 mod client;
 mod comparison;
+mod details;
 mod host_down;
 mod page;
 mod plot;
@@ -25,6 +26,7 @@ use clap::builder::PossibleValuesParser;
 
 use crate::bench::Bench;
 use crate::client::Client;
+use crate::results::Results;
 use crate::sections::{QUICK, SECTIONS};
 
 const WORKSPACE: &str = env!("CARGO_MANIFEST_DIR");
@@ -35,7 +37,7 @@ struct Args {
     /// Repeat only these sections, and keep the results of the others
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SECTIONS.iter().map(|section| section.name)))]
     only: Vec<String>,
-    /// Measure nothing, and write the page from the saved results
+    /// Measure nothing: write the pages from the saved results, and print all figures
     #[arg(long, conflicts_with = "only")]
     render: bool,
     /// Try the sections with few records. The page goes to the folder of this program
@@ -57,6 +59,9 @@ pub fn all() -> Result<()> {
     let args = Args::parse();
     let docs = if args.smoke { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
     if args.render {
+        for section in SECTIONS {
+            println!("{}", details::section(section, &Results::load(&docs, section.name)?));
+        }
         return page::write(&docs);
     }
     let mut failed = Vec::new();
@@ -73,7 +78,7 @@ pub fn all() -> Result<()> {
         .filter(|section| args.only.is_empty() || args.only.iter().any(|name| name == section.name))
     {
         let results = bench.measure(section.name, section.run, section.columns);
-        println!("## {} ({} s)\n\n{}", section.title, results.seconds, page::table(section, &results));
+        println!("{}", details::section(section, &results));
         failed.extend((!results.errors.is_empty()).then_some(section.name));
         results.save(&docs, section.name)?;
         page::write(&docs)?;
@@ -89,7 +94,7 @@ pub fn all() -> Result<()> {
 pub fn quick() -> Result<()> {
     ensure!(Client::build_all(&Client::FASTEST), "a build has failed");
     let results = Bench::new(false)?.measure(QUICK.name, QUICK.run, QUICK.columns);
-    println!("{}\n\n{}", QUICK.text, page::table(&QUICK, &results));
+    println!("{}\n\n{}", QUICK.text, details::table(&QUICK, &results));
     ensure!(results.errors.is_empty(), "a run has failed");
     Ok(())
 }

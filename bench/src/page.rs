@@ -1,127 +1,87 @@
-//! Writes docs/benchmarks.md, docs/benchmark-results.md, docs/dev/measurements.md and the plots from the saved results.
+//! Writes docs/benchmarks.md, docs/benchmark-results.md and the plot from the saved results.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::Result;
 
-use crate::comparison::{CPU, Cell};
-use crate::plot::{self, Panel};
-use crate::results::{Results, distinct, median, number, quantile};
+use crate::comparison::{self, CPU, Cell};
+use crate::results::{Results, distinct, median, number};
 use crate::saved::Saved;
-use crate::sections::{SECTIONS, Section};
+use crate::sections::{Section, dead_host, embedded};
 use crate::workload::ROUNDS;
-use crate::{summary, targets};
+use crate::{plot, summary, targets};
 
 const OVERVIEW: &str = "# Benchmarks
 
-We compared Milena with five other Kafka clients against Apache Kafka 4.4.0, all on one machine. [Benchmark results](benchmark-results.md)
-describes the setup and has the full tables.
+We compared Milena with five other Kafka clients against Apache Kafka 4.4.0. [Benchmark results](benchmark-results.md) has the tables, and
+says how and on which commit they were measured.
 
 ";
 
 const SETUP: &str = "# Benchmark results
 
-This page has the measurements behind the [summary](benchmarks.md).
-
-## Setup
-
 We call the other clients *peers*. They are franz-go 1.22, Java's client 4.4.0, librdkafka 2.16 through rdkafka 0.39, `confluent` (the crate
-confluent-kafka 1.0) and krafka 0.28. [The Rust clients](rust-clients.md) compares the features of those for Rust.
+confluent-kafka 1.0) and krafka 0.28. `drop-in` is librdkafka's program, built with [Milena's rdkafka package](from-rdkafka.md#keep-your-code).
 
 After a warm-up, the clients run one after the other in a random order, which makes one *round*. They share the machine's cores with Apache
-Kafka 4.4.0. Each run is a new process and includes its startup time, which costs Java and librdkafka the most. After each run of a producer,
-its records are read back and counted.
+Kafka 4.4.0. Each run is a new process and includes its startup time, which costs Java and librdkafka the most. Each figure is the median of
+at least three rounds, except for peers that are far behind. `bench/README.md` in the repository says how to repeat the measurements, and how
+to print all figures with their ranges.
+";
 
-Each figure is the median of at least three rounds. Outside the main cases, we stop measuring a peer early if another peer is 1.5 times as good
-in every figure. The *spread* shows how noisy a comparison is. It is the range of Milena's results and that of the best peer's, averaged.
+const TARGETS: &str = "
+## Targets
 
-The sections were measured at different times:
+Cases in kB/s run on a link with that bandwidth. The leader changes and the healthy partitions are measured while [a host dies](#a-host-dies).
 ";
 
 const LOSSES: &str = "
 ## Where a peer is ahead
 
-These are all figures in which a peer's median is better than Milena's. **Bold** marks a clear lead, which means that the peer was ahead in
-every round, or by more than the spread.
-
-| case | figure | Milena | best peer | spread |
-|---|---|---:|---:|---:|
+These are all figures in which a peer's median is better than Milena's. **Bold** marks a peer that was ahead in every round, or by more than
+the average of both clients' ranges.
 ";
 
-const COMPARISON: &str = "
-## Milena and the best peer
+const OTHER_CASES: &str = "
+## Other cases
 
-The table compares Milena's median with that of the best peer in each case. **Bold** marks a peer that is ahead in every round, or by more
-than the spread.
-
-| case | figure | Milena | best peer | CPU µs/record: Milena | best peer |
-|---|---|---:|---:|---:|---:|
+Each row compares Milena with the best peer. A case such as \"1000 records/s\" measures the latency at that rate. In \"two loops\", one producer
+writes to healthy partitions and to those of a dead host.
 ";
 
-const DETAILS: &str = "
-The sections below show the main cases in full. Each cell gives the median, and the first two figures of a row also give the range. Ratios
-are calculated within each round. `drop-in` is the same program as `librdkafka`, but built with [Milena's rdkafka
-package](from-rdkafka.md#keep-your-code). The other cases are in `docs/dev/measurements.md`, and `bench/README.md` says how to repeat them.
-";
+/// The sections that have a heading of their own in the book, in its order.
+const IN_BOOK: [&str; 5] = ["produce", "consume", "links", "dead-host", "broker-start"];
+/// The figures that the book shows for each client, besides the first one of the section.
+const BOOK_COLUMNS: [&str; 2] = [CPU, "rss_mb"];
 
-const TARGETS: &str = "# Targets and measurements
+/// A row of a table: the name of the section that it comes from, and its cells, which are separated by `|`.
+type Row = (&'static str, String);
 
-`cargo run --release --bin all` in `bench/` writes this page, and [Benchmark results](../benchmark-results.md), which has the setup and the main cases.
-[Performance](performance.md) has the profiles, and the reasons for missed targets.
-
-## Targets
-
-| section | figure | target | reached | |
-|---|---|---:|---:|---|
-";
-
-/// The sections that the book has in full, in its order.
-const IN_BOOK: [&str; 10] = [
-    "produce",
-    "production",
-    "consume",
-    "latency",
-    "links",
-    "round-trips",
-    "narrow-links",
-    "dead-host",
-    "first-ack",
-    "broker-start",
-];
-
-/// The clients whose ratios are shown.
-const PAIRS: [[&str; 2]; 5] = [
-    ["milena", "franz-go"],
-    ["milena, batches", "milena"],
-    ["drop-in", "librdkafka"],
-    ["drop-in, future", "librdkafka, future"],
-    ["drop-in, stream", "librdkafka, stream"],
-];
-/// The number of columns with a range and with ratios.
-const MAIN_COLUMNS: usize = 2;
-
+/// Writes the pages of the book.
 pub fn write(docs: &Path) -> Result<()> {
     let saved = Saved::load(docs, &IN_BOOK)?;
     write_overview(docs, &saved)?;
-    let (mut book, mut dev) = (opening(&saved)?, targets_table(docs, &saved)?);
+    let mut page = SETUP.to_owned() + &origins(&saved);
+    for (section, results) in saved.sections.iter().filter(|(_, results)| !results.errors.is_empty()) {
+        writeln!(page, "\n**Failed runs** in the section `{}`: {}.", section.name, results.errors.len())?;
+    }
+    page += TARGETS;
+    page += &table(&saved, "figure | target | reached", &target_rows(&saved));
+    page += LOSSES;
+    page += &table(&saved, "case | figure | Milena | best peer", &loss_rows(&saved));
+    let mut other_rows = Vec::new();
     for (section, results) in &saved.sections {
-        match IN_BOOK.contains(&section.name) {
-            true => book += &details(docs, section, results, "results")?,
-            false => dev += &details(docs, section, results, "../results")?,
+        if IN_BOOK.contains(&section.name) {
+            write!(page, "\n## {}\n\n{}\n", section.title, section.text)?;
+            page += &section_table(&saved, section, results);
+        } else {
+            other_rows.extend(best_peer_rows(section, results));
         }
     }
-    for section in SECTIONS.iter().filter(|section| IN_BOOK.contains(&section.name)) {
-        let link = format!("#{})", anchor(section.title));
-        dev = dev.replace(&format!("({link}"), &format!("(../benchmark-results.md{link}"));
-    }
-    std::fs::create_dir_all(docs.join("dev"))?;
-    std::fs::write(docs.join("dev/measurements.md"), dev)?;
-    Ok(std::fs::write(docs.join("benchmark-results.md"), book)?)
-}
-
-fn anchor(title: &str) -> String {
-    title.to_lowercase().replace([':', ','], "").replace(' ', "-")
+    page += OTHER_CASES;
+    page += &table(&saved, "case | figure | Milena | best peer", &other_rows);
+    Ok(std::fs::write(docs.join("benchmark-results.md"), page)?)
 }
 
 /// Writes the short page that a visitor sees first, and its plot.
@@ -133,142 +93,128 @@ fn write_overview(docs: &Path, saved: &Saved) -> Result<()> {
     Ok(std::fs::write(docs.join("benchmarks.md"), [OVERVIEW, &summary::sentences(saved), plot].concat())?)
 }
 
-/// Returns the page of results before its sections.
-fn opening(saved: &Saved) -> Result<String> {
-    let mut page = SETUP.to_owned();
-    let origins = saved.sections.iter().map(|(_, results)| &*results.origin);
-    for origin in distinct(origins.filter(|origin| !origin.is_empty())) {
-        writeln!(page, "\nMeasured on {origin}.")?;
-    }
-    for (section, results) in saved.sections.iter().filter(|(_, results)| !results.errors.is_empty()) {
-        writeln!(page, "\n**Failed runs** in the section `{}`: {}.", section.name, results.errors.len())?;
-    }
-    let cells = saved.cells();
-    page += LOSSES;
-    for cell in cells.iter().filter(|cell| cell.is_peer_ahead()) {
-        writeln!(page, "| {} | {} | {} | {} |", cell.case, cell.column.1, pair(cell), number(cell.spread))?;
-    }
-    page += COMPARISON;
-    for case in cells.chunk_by(|one, next| one.case == next.case) {
-        let cpu = case.iter().find(|cell| cell.column.0 == CPU).map_or_else(|| "|".to_owned(), pair);
-        writeln!(page, "| {} | {} | {} | {cpu} |", case[0].case, case[0].column.1, pair(&case[0]))?;
-    }
-    Ok(page + DETAILS)
-}
-
-/// Two cells of a table: Milena's figure, and the best peer's.
-fn pair(cell: &Cell<'_>) -> String {
-    let mark = if cell.is_lost() { "**" } else { "" };
-    let few = if cell.rounds < ROUNDS { format!(", runs: {}", cell.rounds) } else { String::new() };
-    format!("{} | {mark}{} ({}{few}){mark}", number(cell.ours), number(cell.theirs), cell.peer)
-}
-
-fn targets_table(docs: &Path, saved: &Saved) -> Result<String> {
-    // A smoke test writes to a folder without this page.
-    let profiles = std::fs::read_to_string(docs.join("dev/performance.md")).unwrap_or_default();
-    let mut page = TARGETS.to_owned();
-    for target in targets::all(saved) {
-        let has_profile = profiles.lines().any(|line| line.trim_start_matches('#').trim() == target.profile);
-        let verdict = match target.is_met() {
-            None => "not measured".to_owned(),
-            Some(true) => "met".to_owned(),
-            Some(false) if has_profile => {
-                format!("**missed**: [profile](performance.md#{})", anchor(target.profile))
+/// Says on which commits and machines the figures were measured.
+fn origins(saved: &Saved) -> String {
+    let origins = || saved.sections.iter().filter_map(|(_, results)| results.commit_and_machine());
+    let machines = distinct(origins().map(|(_, machine)| machine));
+    match (&saved.commits()[..], &machines[..]) {
+        ([], _) => String::new(),
+        ([commit], [machine]) => format!("\nAll figures are from commit {commit}, on {machine}.\n"),
+        _ => {
+            let mut text =
+                "\nThe figures are from several runs, so compare only those of one case:\n\n".to_owned();
+            for machine in machines {
+                let commits = distinct(origins().filter(|origin| origin.1 == machine).map(|origin| origin.0));
+                _ = writeln!(text, "- {} on {machine}", commits.join(", "));
             }
-            Some(false) => "**missed**, without a profile".to_owned(),
-        };
-        let source = format!("[{}](#{})", target.section, anchor(saved.find(target.section).0.title));
-        writeln!(page, "| {source} | {} | {verdict} |", target.cells())?;
-    }
-    Ok(page)
-}
-
-/// Returns the text and the table of a section, and writes its plot. `folder` is the path from the page to the results.
-fn details(docs: &Path, section: &Section, results: &Results, folder: &str) -> Result<String> {
-    let Section { name, title, text, .. } = section;
-    let mut page = format!("\n## {title}\n\n{text}\n\n{}", table(section, results));
-    let Some(case) = results.cases().first().copied() else { return Ok(page) };
-    if section.has_plot {
-        let (key, heading) = section.columns[0];
-        let bar = |client| (client, median(&results.values(case, client, key)));
-        let bars: Vec<_> =
-            results.clients(case).into_iter().map(bar).filter(|bar| bar.1.is_finite()).collect();
-        std::fs::write(
-            docs.join(format!("results/{name}.svg")),
-            plot::svg(&[Panel { title: format!("{case}: {heading}"), bars }]),
-        )?;
-        writeln!(page, "\n![{case}: {heading}]({folder}/{name}.svg)")?;
-    }
-    writeln!(page, "\n[All runs as JSON]({folder}/{name}.json). `--only {name}` repeats them.")?;
-    Ok(page)
-}
-
-pub fn table(section: &Section, results: &Results) -> String {
-    let headings: Vec<_> = section.columns.iter().map(|column| column.1).collect();
-    let mut table = format!(
-        "| case | | runs | {} |\n|---|---|---:|{}\n",
-        headings.join(" | "),
-        "---:|".repeat(headings.len())
-    );
-    for case in results.cases() {
-        let (clients, mut label) = (results.clients(case), case);
-        let mut row = |name: &str, columns: usize, values: &dyn Fn(&str) -> Vec<f64>| {
-            _ = write!(
-                table,
-                "| {} | {name} | {} |",
-                std::mem::take(&mut label),
-                values(section.columns[0].0).len()
-            );
-            for (at, (key, _)) in section.columns.iter().enumerate() {
-                _ = write!(
-                    table,
-                    " {} |",
-                    if at < columns { cell(&values(key), at < MAIN_COLUMNS) } else { String::new() }
-                );
-            }
-            table.push('\n');
-        };
-        for client in &clients {
-            row(client, headings.len(), &|key| results.values(case, client, key));
-        }
-        for pair in PAIRS {
-            if section.columns[0].0.ends_with("_per_s") && pair.iter().all(|client| clients.contains(client))
-            {
-                row(&format!("**{}**", pair.join(" : ")), MAIN_COLUMNS, &|key| {
-                    results.ratios(case, pair, key)
-                });
-            }
+            text
         }
     }
-    for error in &results.errors {
-        _ = writeln!(table, "\n**Failed:** {error}");
+}
+
+/// Formats a table. If the figures are from several commits, it gets a column that says from which one each row is.
+fn table(saved: &Saved, headings: &str, rows: &[Row]) -> String {
+    let is_mixed = saved.commits().len() > 1;
+    let headings = if is_mixed { format!("{headings} | commit") } else { headings.to_owned() };
+    let mut table = format!("\n| {headings} |\n|{}\n", "---|".repeat(headings.split('|').count()));
+    for (section, cells) in rows {
+        match saved.results(section).commit_and_machine() {
+            Some((commit, _)) if is_mixed => _ = writeln!(table, "| {cells} | {commit} |"),
+            _ => _ = writeln!(table, "| {cells} |"),
+        }
     }
     table
 }
 
-fn cell(values: &[f64], has_range: bool) -> String {
-    let [least, middle, greatest] = [0.0, 0.5, 1.0].map(|at| number(quantile(values, at)));
-    if has_range && least != greatest { format!("{middle} ({least} to {greatest})") } else { middle }
+/// The missed targets come first.
+fn target_rows(saved: &Saved) -> Vec<Row> {
+    let mut targets = targets::all(saved);
+    targets.sort_by_key(targets::Target::is_met);
+    targets.iter().map(|target| (target.section, target.cells())).collect()
+}
+
+fn loss_rows(saved: &Saved) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (section, results) in &saved.sections {
+        let cells = comparison::cells(results, section.columns);
+        rows.extend(
+            cells.iter().filter(|cell| cell.is_peer_ahead()).map(|cell| comparison_row(section, cell)),
+        );
+    }
+    rows
+}
+
+/// Compares the first figure of each case.
+fn best_peer_rows(section: &Section, results: &Results) -> Vec<Row> {
+    let cells = comparison::cells(results, section.columns);
+    cells.chunk_by(|one, next| one.case == next.case).map(|case| comparison_row(section, &case[0])).collect()
+}
+
+fn comparison_row(section: &Section, cell: &Cell<'_>) -> Row {
+    let mark = if cell.is_lost() { "**" } else { "" };
+    let few = if cell.rounds < ROUNDS { format!(", runs: {}", cell.rounds) } else { String::new() };
+    let peer = format!("{mark}{} ({}{few}){mark}", number(cell.theirs), cell.peer);
+    (section.name, format!("{} | {} | {} | {peer}", cell.case, cell.column.1, number(cell.ours)))
+}
+
+/// Returns the table of a section that has a heading of its own.
+fn section_table(saved: &Saved, section: &Section, results: &Results) -> String {
+    let lines: Vec<(&str, &str, &str)> = match section.name {
+        "links" => {
+            return table(saved, "case | figure | Milena | best peer", &best_peer_rows(section, results));
+        }
+        "broker-start" => {
+            let client = |case| if case == embedded::KAFKA_START { "kafka" } else { "milena" };
+            results.cases().into_iter().map(|case| (case, case, client(case))).collect()
+        }
+        name => {
+            // The other cases with a dead host have no peers, and are among the targets.
+            let first = results.cases().first().copied().unwrap_or_default();
+            let case = if name == "dead-host" { dead_host::PRODUCER } else { first };
+            results.clients(case).into_iter().map(|client| (client, case, client)).collect()
+        }
+    };
+    let others = section.columns.iter().filter(|column| BOOK_COLUMNS.contains(&column.0));
+    let columns: Vec<_> = section.columns.iter().take(1).chain(others).collect();
+    let mut rows = Vec::new();
+    for (label, case, client) in lines {
+        let figures: Vec<_> =
+            columns.iter().map(|(key, _)| number(median(&results.values(case, client, key)))).collect();
+        rows.push((section.name, format!("{label} | {}", figures.join(" | "))));
+    }
+    let headings: Vec<_> = columns.iter().map(|column| column.1).collect();
+    table(saved, &format!("program | {}", headings.join(" | ")), &rows)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Returns all pages for runs of (client, records/s, CPU).
-    fn pages(runs: &[(&str, f64, f64)]) -> Result<String> {
-        let (docs, mut results) = (tempfile::tempdir()?, Results::default());
+    const ORIGIN: &str = "2026-01-02, commit abc, 2 cores";
+
+    /// Returns the results of runs of (client, records/s, CPU).
+    fn results(case: &str, origin: &str, runs: &[(&str, f64, f64)]) -> Result<Results> {
+        let mut results = Results { origin: origin.to_owned(), ..Results::default() };
         for (client, rate, cpu) in runs {
-            let run =
-                serde_json::json!({"case": "produce, 100 B", "client": client, "rec_per_s": rate, CPU: cpu});
+            let run = serde_json::json!({"case": case, "client": client, "rec_per_s": rate, CPU: cpu});
             results.runs.push(serde_json::from_value(run)?);
         }
-        results.save(docs.path(), "produce")?;
-        std::fs::create_dir(docs.path().join("dev"))?;
-        std::fs::write(docs.path().join("dev/performance.md"), "## Produce\n")?;
+        Ok(results)
+    }
+
+    /// Returns both pages for these sections.
+    fn pages_of(sections: &[(&str, Results)]) -> Result<String> {
+        let docs = tempfile::tempdir()?;
+        for (name, results) in sections {
+            results.save(docs.path(), name)?;
+        }
         write(docs.path())?;
         let read = |name| std::fs::read_to_string(docs.path().join(name));
-        Ok(read("benchmarks.md")? + &read("benchmark-results.md")? + &read("dev/measurements.md")?)
+        Ok(read("benchmarks.md")? + &read("benchmark-results.md")?)
+    }
+
+    fn pages(runs: &[(&str, f64, f64)]) -> Result<String> {
+        pages_of(&[("produce", results("produce, 100 B", ORIGIN, runs)?)])
     }
 
     #[test]
@@ -282,10 +228,11 @@ mod tests {
         for part in [
             "needs 200 % of the CPU time of franz-go to produce",
             "in 1 of 2 figures, and clearly so in 1. The clear losses are in these areas: Produce.",
-            "| produce, 100 B | records/s | 30 | 15 (franz-go, runs: 2) | 0.100 | **0.050 (franz-go, runs: 2)** |",
-            "| 2.25 (1.50 to 3) |",
-            "CPU, × franz-go | ≤ 0.5 | 2 | **missed**: [profile](performance.md#produce)",
-            "consume, in a group: CPU, × franz-go | ≤ 0.5 | - | not measured",
+            "| produce, 100 B | CPU µs/record | 0.100 | **0.050 (franz-go, runs: 2)** |",
+            "All figures are from commit abc, on 2 cores.",
+            "meets 0 of its",
+            "CPU, × franz-go | ≤ 0.5 | **2, missed** |\n",
+            "consume, in a group: CPU, × franz-go | ≤ 0.5 | not measured",
         ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
@@ -296,7 +243,7 @@ mod tests {
     fn peer_that_is_ahead_in_every_round_is_a_loss_whatever_the_spread() -> Result<()> {
         let rounds = [10.0, 20.0, 30.0].map(|rate| [("milena", rate, 0.1), ("franz-go", rate + 1.0, 0.5)]);
         let page = pages(rounds.as_flattened())?;
-        assert!(page.contains("| produce, 100 B | records/s | 20 | **21 (franz-go)** | 20 |"), "{page}");
+        assert!(page.contains("| produce, 100 B | records/s | 20 | **21 (franz-go)** |"), "{page}");
         Ok(())
     }
 
@@ -310,9 +257,22 @@ mod tests {
         ])?;
         for part in [
             "in 1 of 2 figures, but never clearly.",
-            "| produce, 100 B | records/s | 20 | 21 (franz-go, runs: 2) | 11 |",
-            "CPU, × franz-go | ≤ 0.5 | 0.200 | met",
+            "| produce, 100 B | records/s | 20 | 21 (franz-go, runs: 2) |",
+            "CPU, × franz-go | ≤ 0.5 | 0.200 |",
         ] {
+            assert!(page.contains(part), "{part}\n{page}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn each_row_names_its_commit_if_there_are_several() -> Result<()> {
+        let runs = [("milena", 30.0, 0.1), ("franz-go", 10.0, 0.5)];
+        let page = pages_of(&[
+            ("produce", results("produce, 100 B", ORIGIN, &runs)?),
+            ("consume", results("consume, in a group", "2026-01-03, commit def, 2 cores", &runs)?),
+        ])?;
+        for part in ["- abc, def on 2 cores", "| ≤ 0.5 | 0.200 | abc |", "| ≤ 0.5 | 0.200 | def |"] {
             assert!(page.contains(part), "{part}\n{page}");
         }
         Ok(())

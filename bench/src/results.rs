@@ -67,6 +67,11 @@ impl Results {
         Ok(fs::write(docs.join(format!("results/{section}.json")), a_line_per_run + "\n")?)
     }
 
+    /// Returns `None` if the section was never measured.
+    pub fn commit_and_machine(&self) -> Option<(&str, &str)> {
+        self.origin.split_once(", commit ")?.1.split_once(", ")
+    }
+
     pub fn cases(&self) -> Vec<&str> {
         distinct(self.runs.iter().map(|run| &*run.case))
     }

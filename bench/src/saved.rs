@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use crate::comparison::{self, Cell};
-use crate::results::Results;
+use crate::results::{Results, distinct};
 use crate::sections::{SECTIONS, Section};
 
 /// The saved results of all sections.
@@ -30,6 +30,10 @@ impl Saved {
 
     pub fn results(&self, name: &str) -> &Results {
         &self.find(name).1
+    }
+
+    pub fn commits(&self) -> Vec<&str> {
+        distinct(self.sections.iter().filter_map(|(_, results)| Some(results.commit_and_machine()?.0)))
     }
 
     pub fn cells(&self) -> Vec<Cell<'_>> {

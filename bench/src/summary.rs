@@ -1,4 +1,4 @@
-//! The book's summary of the benchmarks: one plot and five results. All figures and losses come from the results.
+//! The book's summary of the benchmarks: one plot and six results. All figures and losses come from the results.
 
 use crate::client::Client;
 use crate::comparison::{self, CPU, Cell, best, is_peer};
@@ -6,6 +6,7 @@ use crate::plot::Panel;
 use crate::results::{distinct, median, number, quantile};
 use crate::saved::Saved;
 use crate::sections::{Section, dead_host, embedded, links};
+use crate::targets;
 
 const PRODUCE: [&str; 3] = ["produce", "produce, 100 B", CPU];
 const CONSUME: [&str; 3] = ["consume", "consume, in a group", CPU];
@@ -62,9 +63,19 @@ pub fn sentences(saved: &Saved) -> String {
         format!("**Failover.** When [a broker's host dies](benchmark-results.md#a-host-dies), Milena's records wait {} s longer than Kafka needs to elect new leaders. The other clients add {}, or {} with short timeouts.", ours(DEAD_HOST), waits(false), waits(true)),
         format!("**Starting a test cluster.** Three [embedded brokers](benchmark-results.md#the-embedded-broker-start) start and acknowledge a record in {} ms. Three Kafka brokers take {} s.", ours(["broker-start", "in memory", "ms"]), number(kafka_start_s)),
         losses(saved),
+        met_targets(saved),
     ]
     .map(|sentence| format!("- {sentence}\n"))
     .concat()
+}
+
+fn met_targets(saved: &Saved) -> String {
+    let targets = targets::all(saved);
+    let met = targets.iter().filter(|target| target.is_met() == Some(true)).count();
+    format!(
+        "**Targets.** Milena meets {met} of its [{} targets](benchmark-results.md#targets).",
+        targets.len()
+    )
 }
 
 fn losses(saved: &Saved) -> String {

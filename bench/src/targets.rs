@@ -8,8 +8,6 @@ use Bound::{AtLeast, AtMost};
 
 pub struct Target {
     pub section: &'static str,
-    /// The heading in docs/dev/performance.md that explains a miss.
-    pub profile: &'static str,
     figure: String,
     bound: Bound,
     reached: f64,
@@ -37,21 +35,24 @@ impl Target {
             AtMost(limit) => format!("≤ {limit}"),
         };
         let reached = if self.reached.is_infinite() { "never".to_owned() } else { number(self.reached) };
-        format!("{} | {bound} | {reached}", self.figure)
+        match self.is_met() {
+            None => format!("{} | {bound} | not measured", self.figure),
+            Some(true) => format!("{} | {bound} | {reached}", self.figure),
+            Some(false) => format!("{} | {bound} | **{reached}, missed**", self.figure),
+        }
     }
 }
 
-/// The targets so far, and the section and the profile of the next ones.
+/// The targets so far, and the section of the next ones.
 struct List<'a> {
     saved: &'a Saved,
     section: &'static str,
-    profile: &'static str,
     targets: Vec<Target>,
 }
 
 /// Figures are medians, unless their name says otherwise.
 pub fn all(saved: &Saved) -> Vec<Target> {
-    let mut list = List { saved, section: "", profile: "", targets: Vec::new() };
+    let mut list = List { saved, section: "", targets: Vec::new() };
     list.add_loopback();
     list.add_batches();
     list.add_links();
@@ -61,13 +62,13 @@ pub fn all(saved: &Saved) -> Vec<Target> {
 }
 
 impl List<'_> {
-    fn begin(&mut self, section: &'static str, profile: &'static str) {
-        (self.section, self.profile) = (section, profile);
-    }
-
     fn add(&mut self, case: &str, figure: &str, bound: Bound, reached: f64) {
-        let (section, profile, figure) = (self.section, self.profile, format!("{case}: {figure}"));
-        self.targets.push(Target { section, profile, figure, bound, reached });
+        self.targets.push(Target {
+            section: self.section,
+            figure: format!("{case}: {figure}"),
+            bound,
+            reached,
+        });
     }
 
     fn values(&self, case: &str, client: &str, key: &str) -> Vec<f64> {
@@ -88,22 +89,20 @@ impl List<'_> {
     }
 
     fn add_loopback(&mut self) {
-        for (section, profile, case) in
-            [("produce", "Produce", "produce, 100 B"), ("consume", "Consume", "consume, in a group")]
-        {
-            self.begin(section, profile);
+        for (section, case) in [("produce", "produce, 100 B"), ("consume", "consume, in a group")] {
+            self.section = section;
             self.add(case, "CPU, × franz-go", AtMost(0.5), self.ratio(case, CPU));
         }
         for (section, case, limit) in
             [("three-brokers", "produce, three brokers", 1.2), ("production", KEYS_AND_LZ4, 1.5)]
         {
-            self.begin(section, "Produce");
+            self.section = section;
             self.add(case, "rate, × franz-go", AtLeast(limit), self.ratio(case, "rec_per_s"));
         }
     }
 
     fn add_batches(&mut self) {
-        self.begin("batches", "Batch handlers");
+        self.section = "batches";
         let results = self.saved.results("batches");
         let cpu = results.ratios(batches::EMPTY_HANDLER, ["milena, batches", "milena"], CPU);
         self.add(batches::EMPTY_HANDLER, "CPU, × a poll loop", AtMost(1.5), median(&cpu));
@@ -112,14 +111,14 @@ impl List<'_> {
     }
 
     fn add_links(&mut self) {
-        self.begin("links", "Links");
+        self.section = "links";
         for (case, limit) in [(links::PRODUCE, 0.8), (links::ONE_PARTITION, 0.9)] {
             let fastest = best(self.saved.results("links"), case, "mb_per_s", is_peer);
             let ratio = self.ours(case, "mb_per_s") / fastest.map_or(f64::NAN, |peer| peer.1);
             self.add(case, "rate, × the best peer, tuned or not", AtLeast(limit), ratio);
         }
 
-        self.begin("narrow-links", "Links");
+        self.section = "narrow-links";
         for case in ["25 kB/s, produce", "25 kB/s, consume", "200 kB/s, produce", "200 kB/s, consume"] {
             let failures = self.worst(case, "unfinished") + self.worst(case, "failed").max(0.0);
             self.add(case, "failed records and runs, worst round", AtMost(0.0), failures);
@@ -133,7 +132,7 @@ impl List<'_> {
     }
 
     fn add_dead_host(&mut self) {
-        self.begin("dead-host", "A host dies");
+        self.section = "dead-host";
         self.add(
             "a producer",
             "s beyond the leader change",
@@ -143,16 +142,16 @@ impl List<'_> {
         for case in dead_coordinator::CASES {
             self.add(case, "s beyond the leader change", AtMost(0.5), self.ours(case, "late_s"));
         }
-        self.begin("two-loops", "A host dies");
+        self.section = "two-loops";
         self.add("healthy partitions", "% of their rate", AtLeast(100.0), self.ours("two loops", "percent"));
-        self.begin("narrow-links", "A host dies");
+        self.section = "narrow-links";
         let is_stuck = self.worst(links::NEW_ADDRESS, "unfinished") > 0.0;
         let seconds = if is_stuck { f64::INFINITY } else { self.ours(links::NEW_ADDRESS, "resumed_s") };
         self.add(links::NEW_ADDRESS, "s after the change", AtMost(2.0), seconds);
     }
 
     fn add_embedded(&mut self) {
-        self.begin("broker-start", "The embedded broker");
+        self.section = "broker-start";
         let kafka = median(&self.values(embedded::KAFKA_START, "kafka", "ms"));
         let figure = "Kafka's time to the first acknowledgement, × ours";
         self.add("three brokers in memory", figure, AtLeast(500.0), kafka / self.ours("in memory", "ms"));

@@ -18,7 +18,6 @@ pub const BATCHES: Section = Section {
 In the second case, each program copies a topic to a PostgreSQL table with a primary key, with 5,000 rows in each insert. Milena uses a batch
 handler, and librdkafka a hand-written loop that commits asynchronously. PostgreSQL runs on the same machine, without `fsync`, and its CPU
 time is not included. The rows are counted afterwards.",
-    has_plot: false,
     run,
     ..CONSUME
 };

@@ -28,13 +28,12 @@ run fails if a record is lost or duplicated.
 In each round, Milena's clients run together through one such failure, and all peers run together through another. All use their default
 timeouts, except that `tuned` peers allow 2 s for requests and connections.
 
-The rows for consumers, transactions and admin calls repeat their call every 20 ms. The dead host is also their group and transaction
+For the targets, consumers, transactions and admin clients repeat their call every 20 ms. The dead host is also their
 coordinator. The consumers read from a live producer, so their wait includes its failover.",
     columns: &[
         ("late_s", "wait beyond the leader change, s"), ("worst_s", "longest wait, s"), ("moved_s", "leaders moved after, s"),
         ("err", "failed"),
     ],
-    has_plot: true,
     // A smoke test has two rounds, because the second one needs the recovery from the first.
     run: |bench| (0..bench.rounds(ROUNDS).max(2)).try_for_each(|_| round(bench)),
 };
@@ -45,7 +44,6 @@ pub const TWO_LOOPS: Section = Section {
     text: "The same fault, watched for 20 s. Two loops share a producer with its default buffer. One sends 2,000 records/s of 2 KiB to healthy
 partitions, and one 1,000/s to those of the dead host. The programs end with records in flight, so the topic must have at least the acknowledged ones.",
     columns: &[("percent", "healthy partitions, % of the rate"), ("worst_percent", "in the worst second"), ("moved_s", "leaders moved after, s")],
-    has_plot: false,
     run: |bench| (0..bench.rounds(ROUNDS)).try_for_each(|_| two_loops(bench)),
 };
 
@@ -55,7 +53,6 @@ pub const FIRST_ACK: Section = Section {
     text: "We measure the time from creating a producer in a new process to its first acknowledgement. One of the three bootstrap addresses is dead,
 and we try it in each position of the list.",
     columns: &[("ms", "ms")],
-    has_plot: false,
     run: first_ack,
 };
 

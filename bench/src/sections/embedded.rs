@@ -20,7 +20,6 @@ pub const START: Section = Section {
     text: "We measure the time to start three brokers, create a topic with three replicas, and get a record acknowledged. Kafka's time includes
 formatting its storage, and its JVMs use options for a quick start.",
     columns: &[("ms", "ms to the first acknowledgement")],
-    has_plot: false,
     run: start,
 };
 

@@ -24,7 +24,6 @@ pub const FIXED_RATES: Section = Section {
         ("cpu_us_per_rec", "CPU µs/record"),
         ("broker_cpu_us", "broker's CPU µs/record"),
     ],
-    has_plot: true,
     run: |bench| {
         let topic = kafka(bench, 1)?.topic(6)?;
         for rate in [20_000, 1_000, 100_000] {
@@ -47,7 +46,6 @@ pub const TRANSACTIONS: Section = Section {
     text: "Transactions of 1,000 records of 100 B on 6 partitions, one after the other. A commit includes the flush of its records.
 Only the last 2 s of a run count. Java warms up for 6 s before them, the others for 1 s. There is no program for krafka.",
     columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("p50_ms", "commit p50 ms"), ("p99_ms", "commit p99 ms")],
-    has_plot: true,
     run: transactions,
 };
 

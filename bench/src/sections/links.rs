@@ -27,7 +27,6 @@ Produce request. Slow clients are given fewer records, to keep their runs short.
 All clients use their default settings, without compression. In the rows with `tuned`, consumers fetch 32 MiB, and producers use batches of
 1 MB, large buffers, and requests of at least 8 MiB if they have a setting for that.",
     columns: &[("mb_per_s", "MB/s"), ("rss_mb", "peak MiB"), ("records", "records")],
-    has_plot: true,
     run: long_link,
 };
 
@@ -38,7 +37,6 @@ pub const ROUND_TRIPS: Section = Section {
 together count as one. The time is measured from the first connection, and TCP handshakes are not delayed. All groups except confluent's use
 the classic protocol.",
     columns: &[("round_trips", "round trips"), ("ms", "ms")],
-    has_plot: false,
     run: round_trips,
 };
 
@@ -55,7 +53,6 @@ packets to the broker's address vanish, and 2 s later its host name gets a new a
         ("link_share", "share of the link"), ("resumed_s", "continues after the new address, s"),
         ("failed", "records not delivered"), ("unfinished", "stopped or crashed"),
     ],
-    has_plot: false,
     run: narrow_links,
 };
 

@@ -20,8 +20,6 @@ pub struct Section {
     pub title: &'static str,
     pub text: &'static str,
     pub columns: &'static [Column],
-    /// The plot shows the first column of the first case.
-    pub has_plot: bool,
     pub run: fn(&mut Bench) -> Result<()>,
 }
 

@@ -20,7 +20,6 @@ Milena uses its default settings. franz-go and librdkafka may buffer 500,000 rec
 memory includes 16 B for each measured latency. franz-go reuses its record objects. The batch size is 256 KiB for Java and krafka. For
 confluent it is 1 MiB, as in its own performance test. librdkafka reports deliveries through a callback, unless the row says `future`.",
     columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("broker_cpu_us", "broker's CPU µs/record"), ("rss_mb", "peak MiB"), ("records", "records")],
-    has_plot: true,
     run: |bench| {
         let (cluster, contestants) = (kafka(bench, 1)?, with_drop_in("future", &["--mode", "future"]));
         produce(bench, "100 B", &cluster, &Workload::new(bench.scaled(3_000_000)), contestants);
@@ -52,7 +51,6 @@ pub const VARIATIONS: Section = Section {
     title: "Variations",
     text: "One thing differs from the base case. With 16 KiB, the checksum is much of a consumer's work, so librdkafka checks it too. With lz4, the values
 are JSON with random numbers.",
-    has_plot: false,
     run: variations,
     ..PRODUCE
 };
@@ -130,7 +128,6 @@ pub const FLOOR: Section = Section {
     text: "What this machine needs for a record of 100 B without any Kafka client, in batches of 1 MB over the loopback device.
 The rows for TLS are for 1 KiB, with the cipher of Milena's default provider.",
     columns: &[("cpu_ns", "CPU ns/record")],
-    has_plot: false,
     run: |bench| {
         for _ in 0..bench.rounds(5) {
             for line in Program::own("floor").run()?.stdout.lines() {
