@@ -158,7 +158,7 @@ def run_librdkafka_test(milena, folder, test):
 
 
 def fails_as_on_kafka(log):
-    """Whether the only failure is a race in librdkafka's test 0045, in which it sends a join that Kafka refuses too (docs/compatibility.md)."""
+    """Whether the only failure is a race in librdkafka's test 0045, in which it sends a join that Kafka refuses too (docs/dev/test-suites.md)."""
     failed = set(re.findall(r'### Test "(?:\w+ \()?([\w<>]+)', log)) - {"<MAIN>"}
     return failed == {"do_test_subscribe_many_updates"} and "ConsumerGroupHeartbeat fatal error: Broker: Invalid request" in log
 

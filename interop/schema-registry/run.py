@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the embedded schema registry with other projects (Unix). docs/dev/test-suites.md has the versions and the results.
+"""Compares the embedded schema registry with other projects (Unix). docs/dev/test-suites.md has the steps, and docs/compatibility.md the results.
 
   python CHECKOUT     the registry tests of confluent-kafka-python
   karapace CHECKOUT   the integration tests of Karapace, with a new registry for each test. Needs Python 3.12

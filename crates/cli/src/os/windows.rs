@@ -61,6 +61,7 @@ pub(crate) fn terminate_process_group(child: &mut Child) {
 
 /// Kills a child with its descendants. Errors mean that they have ended.
 pub(crate) fn kill_process_group(child: &mut Child) {
+    // `/T` misses the children of a process that has already ended. A job object would find them.
     let mut taskkill = Command::new("taskkill");
     taskkill.args(["/T", "/F", "/PID", &child.id().to_string()]).stdout(Stdio::null()).stderr(Stdio::null());
     let _ = taskkill.status();

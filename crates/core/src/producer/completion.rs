@@ -173,6 +173,7 @@ impl BatchCompletion {
             && self.outcome.get().is_none()
             && let Some(waker) = self.wakers.lock().get_mut(slot.0 as usize)
         {
+            // The slot is not reused, so each cancelled `flush` leaves 16 bytes here until the batch ends.
             *waker = None;
         }
     }

@@ -72,6 +72,7 @@ fn compare_replicas(history: &History, one: &StoredLog, other: &StoredLog, verdi
             Some(found) => (found != batch, None),
             // Each replica compacts its log at its own time.
             None if is_compacted => continue,
+            // This excuse is broader than its cause: it covers any missing batch in a run in which any segment was damaged.
             None => (true, history.cluster.has_damaged_segments.then_some(Excuse::GapInLeader)),
         };
         let violation = differs.then(|| {

@@ -15,7 +15,8 @@ use crate::faults::journal::ClientName;
 pub enum Scenario {
     /// The packets of a leader's host vanish, until the client uses the new leader, or for 70 s.
     DeadHost,
-    /// The first bootstrap address is silent before the program starts. Start the client while this scenario plays.
+    /// The first bootstrap address is silent before the program starts. Start the client while this scenario plays, for example by passing
+    /// both to `tokio::join!`, the scenario first. If the program creates topics with three replicas, the cluster needs four brokers.
     DeadBootstrapHost,
     /// A leader is cut off from its followers, acknowledges the writes that need no replication, and is killed.
     UnreplicatedLeaderDies,
@@ -30,7 +31,7 @@ pub enum Scenario {
     /// Another member, with the group's protocol and subscription, joins, holds partitions without reading for 2 s, and leaves.
     Rebalance,
     /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) permanently. The cluster
-    /// expires the dead member at once.
+    /// expires the dead member at once. Give each instance of the program its own `client.id`.
     ClientCrashes,
     /// All brokers are away for 10 s. If the client writes, that begins during a write.
     Outage,

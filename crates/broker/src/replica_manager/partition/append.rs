@@ -116,6 +116,7 @@ impl Partition {
     /// Appends on this thread, or returns `None` if that may take longer than a switch to another thread: the append may sync or roll a
     /// segment, the records take long to validate, the log is locked, or the disk was slow lately.
     fn append_at_once(&self, append: &LeaderAppend) -> Option<Result<Appended, AppendRejection>> {
+        // This path only saves time, so no quick test notices if it always returns `None`.
         if !self.disk_writes.is_fast() {
             return None;
         }

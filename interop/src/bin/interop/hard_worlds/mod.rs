@@ -2,7 +2,7 @@
 //! rdkafka package beside librdkafka, with the same settings. Prints a table, and fails where ours is worse. `--help` has the options.
 //!
 //! Start with `catalog`, which has the worlds. `play` leads one client through one world, and librdkafka then reads the log. `history`
-//! has the record checker count the defects, and `verdict` compares them. docs/dev/hard-worlds.md has the table of the last run.
+//! has the record checker count the defects, and `verdict` compares them. docs/dev/hard-worlds.md has the rules of that comparison.
 
 mod catalog;
 mod client;
