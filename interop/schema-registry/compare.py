@@ -7,7 +7,8 @@
 
 Each valid schema is also registered, and the other implementation must find the same schema in the text that the registry returns.
 
-It fails for each difference that docs/schemas.md does not list. It needs a JDK and Maven, the command (target/debug/milena, or the one in
+It fails for each difference that crates/schemas/reference.md does not list. It needs a JDK and Maven,
+the command (target/debug/milena, or the one in
 MILENA), and first: cargo build -p milena-interop --example schema_probe
 """
 
@@ -27,7 +28,7 @@ import urllib.request
 from processes import milena_broker, running
 from run import HERE, TARGET, install, java_command
 
-BOOK = " ".join((HERE.parent.parent / "docs/schemas.md").read_text().split())
+REFERENCE = " ".join((HERE.parent.parent / "crates/schemas/reference.md").read_text().split())
 REPORTED_MAX = 3
 
 
@@ -62,8 +63,8 @@ class Comparison:
             return json.load(response)
 
     def check(self, what, is_same, details, listed=None):
-        """`listed` is the book's wording for the difference, if this case is a known one."""
-        outcome = "same" if is_same else f"listed: {listed}" if listed and listed in BOOK else "DIFFERENT"
+        """`listed` is the reference's wording for the difference, if this case is a known one."""
+        outcome = "same" if is_same else f"listed: {listed}" if listed and listed in REFERENCE else "DIFFERENT"
         self.counts[what, outcome] += 1
         if outcome == "DIFFERENT" and self.counts[what, outcome] <= REPORTED_MAX:
             print(what, *details, sep="\n  ", flush=True)

@@ -13,7 +13,7 @@ UNUSUAL_ATTRIBUTES = [
     ("items", "Missing"), ("items", "a.T3"), ("values", ["int", "int"]), ("values", [["int"]]), ("fields", None), ("name", None),
 ]
 GAPS = [*[""] * 20, " ", "\n", "\r\n\t", "// a\n", '// "a\r\n', "// a\r", '/* " // */', "/**\n * größe\n */"]
-# The errors of Milena for data that Java reads, with the words of the book.
+# The errors of Milena for data that Java reads, with the words of the reference.
 STRICTER = {
     "not valid UTF-8": "a string that is not UTF-8",
     "neither 0 nor 1": "a boolean that is neither 0 nor 1",

@@ -39,6 +39,14 @@ pub type BoxError = Box<dyn StdError + Send + Sync>;
 /// | [`is_abortable`](Self::is_abortable) | Abort or drop the transaction, and begin another one. |
 /// | [`is_retriable`](Self::is_retriable) | Repeat the call later. If [`maybe_written`](Self::maybe_written), that can duplicate the record. |
 /// | none of these | Repeating the call does not help until the cause is removed. |
+///
+/// ```
+/// # use milena_core::error::Error;
+/// // Whether a record whose delivery has failed can be sent again without the risk of a duplicate.
+/// fn can_send_again(error: &Error) -> bool {
+///     !error.is_fatal() && error.is_retriable() && !error.maybe_written()
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Error(Arc<Details>);
 

@@ -8,6 +8,17 @@ pub use milena_protocol::records::Header;
 use milena_protocol::records::{Headers, batch_size_upper_bound};
 
 /// A record to produce. It borrows all data, which is copied only once, into the batch.
+///
+/// ```
+/// # use milena_core::record::{Header, Record};
+/// let order_id = 42.to_string();
+/// let headers = [Header::new("trace", "ab12")];
+/// let created = Record::to("orders").key(&order_id).value("created").headers(&headers);
+///
+/// // A record without a value is a tombstone, which deletes its key from a compacted topic.
+/// let deleted = Record::to("orders").key(&order_id);
+/// assert_eq!(deleted.value, None);
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
     /// The topic's name.

@@ -43,6 +43,21 @@ const MAX_BROKERS: i32 = 100;
 type Configure = Box<dyn Fn(&mut BrokerConfig) -> Result<(), BrokerError> + Send + Sync>;
 
 /// Builds an [`EmbeddedCluster`]. By default: three brokers, in memory.
+///
+/// ```no_run
+/// # async fn run() -> Result<(), milena_broker::ClusterError> {
+/// use milena_broker::EmbeddedCluster;
+///
+/// let cluster = EmbeddedCluster::builder()
+///     .brokers(1)
+///     .set("auto.create.topics.enable", "false") // a broker setting, by its Kafka name
+///     .start()
+///     .await?;
+/// cluster.create_topic("orders", 6, 1).await?;
+/// println!("bootstrap.servers={}", cluster.bootstrap());
+/// # Ok(())
+/// # }
+/// ```
 #[must_use]
 pub struct EmbeddedClusterBuilder {
     brokers: i32,

@@ -51,6 +51,21 @@ pub struct ConsumerRecords {
 
 /// A record from a partition. Key, value and headers are slices of the fetch response, and can keep the whole
 /// response in memory.
+///
+/// ```
+/// use milena::ConsumerRecord;
+///
+/// fn print(record: &ConsumerRecord) -> milena::Result<()> {
+///     let key = record.key_str()?;
+///     if record.value.is_none() {
+///         println!("{key} was deleted at offset {}", record.offset);
+///     } else {
+///         let order: serde_json::Value = record.parse_value(serde_json::from_slice)?;
+///         println!("{key} costs {} cents", order["cents"]);
+///     }
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConsumerRecord {

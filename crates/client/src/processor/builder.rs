@@ -60,6 +60,41 @@ impl GroupConsumer {
 ///
 /// No commit moves past a record until its handler has succeeded, or its dead letter is acknowledged. That holds with and without
 /// auto-commit. After a crash, records are redelivered: a handler must be able to repeat its work.
+///
+/// ```no_run
+/// # async fn upsert(_: &str) -> std::io::Result<()> { Ok(()) }
+/// # async fn run(mut consumer: milena::GroupConsumer, producer: milena::Producer) -> milena::Result<()> {
+/// use milena::processor::{HandlerError, Order};
+/// use std::time::Duration;
+///
+/// consumer.subscribe(["orders"])?;
+/// consumer
+///     .process(Order::ByKey)
+///     .handler_timeout(Duration::from_secs(5))
+///     .dead_letter(&producer, "orders.dlq")
+///     .run_until(tokio::signal::ctrl_c(), async |record| {
+///         let order = record.value_str().map_err(HandlerError::permanent)?; // a dead letter at once
+///         Ok(milena::dependency(upsert(order)).await?) // retried until the database is back
+///     })
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # The circuit breaker
+///
+/// When 20 calls in a row have failed because of a dependency, the circuit breaker opens, and only one call starts every 250 ms, for all
+/// partitions together. These calls alternate between retries and the oldest records that have not been tried. The breaker closes as soon
+/// as a call succeeds, or a record that ran into the outage gets past it and fails for another reason. A record that succeeds without
+/// `dependency` or the producer, for example because the handler skips it, does not count while others wait for a retry.
+///
+/// # Fairness between partitions
+///
+/// The concurrency is a number of slots for handlers. Free slots go to the partitions in turn, starting with those that have the fewest
+/// running handlers, and retries may use only half of the slots while new records are waiting. So hanging calls delay a healthy partition
+/// by at most about one `handler_timeout`, provided that the concurrency is more than twice the number of partitions that hang, and that
+/// the circuit breaker stays closed. Handlers that wait for the producer keep their slots, so one output partition without a leader can
+/// stall the whole processor.
 #[derive(Debug)]
 #[must_use = "a processor does nothing until it is run"]
 pub struct Processor {
@@ -108,6 +143,9 @@ impl Processor {
     /// [`Producer`], which has its own timeouts, and while other handlers block the thread.
     ///
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
+    ///
+    /// Because each answer resets the second clock, the timeout does not reliably end a handler that loops forever over successful calls.
+    /// Give such a loop a limit of its own.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.settings.handler_timeout = Some(timeout);
         self
@@ -128,6 +166,9 @@ impl Processor {
     ///
     /// A record waits until it and all earlier ones of its partition are finished, because no commit can cover it before. So this also limits
     /// how many finished records are redelivered if a slow record misses the [`drain_timeout`](Self::drain_timeout).
+    ///
+    /// It also bounds the concurrency if the records of each key come in bursts, as with change data capture. With 20 records in a row for
+    /// each key, 1,000 waiting records have only 50 keys, so at most 50 handlers run for that partition.
     pub fn max_waiting_records(mut self, records: usize) -> Self {
         self.waiting_records = Some(records);
         self

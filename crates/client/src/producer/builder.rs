@@ -19,6 +19,21 @@ use crate::transport::{ChannelBuilder, Connector};
 /// Collects the settings of a [`Producer`]: by methods, or by their Kafka names with [`set`](Self::set).
 ///
 /// `P` is the type of the producer: this one, or that of [`milena::blocking`](crate::blocking::Producer).
+///
+/// ```no_run
+/// # async fn run() -> milena::Result<()> {
+/// use milena::Producer;
+/// use milena::producer::Compression;
+/// use std::time::Duration;
+///
+/// let producer = Producer::builder("localhost:9092")
+///     .compression(Compression::Zstd)
+///     .delivery_timeout(Duration::from_secs(300))
+///     .set("client.id", "billing")
+///     .build()?; // validates the settings, but does not wait for a connection
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct ProducerBuilder<P = Producer> {
     settings: Settings<ProducerConfig>,
@@ -82,6 +97,9 @@ impl<P: From<Producer>> ProducerBuilder<P> {
     }
 
     /// The time from `send` until a record is acknowledged or has failed, retries included (delivery.timeout.ms; 120 s).
+    ///
+    /// Each record gets this whole time, and fails up to about 2 % later, whereas in Java it can expire early with an older record of its
+    /// batch. If a batch was sent before the producer noticed the outage, its records fail together when the newest one times out.
     #[must_use]
     pub fn delivery_timeout(mut self, timeout: Duration) -> Self {
         self.settings.config.delivery_timeout = timeout;

@@ -247,6 +247,8 @@ impl Producer {
         }
         let _timer = self.meter().time(SensorId::FlushTime);
         let _mark = WaitMark::for_producer();
+        // This waits for whole batches, and so also for records that join an open batch after the call. If their partition has no
+        // leader, that can take twice delivery.timeout.ms.
         self.shared.flush().await.map_err(Error::from)
     }
 

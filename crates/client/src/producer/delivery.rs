@@ -18,6 +18,21 @@ use crate::process::{Process, fork_error};
 ///
 /// Dropping it does not cancel the record. If the record then fails, the client logs the error, and
 /// [`Producer::close`](crate::Producer::close) returns it.
+///
+/// ```no_run
+/// # async fn run(producer: milena::Producer) -> milena::Result<()> {
+/// use milena::Record;
+///
+/// // Both records are queued before the first wait, so they can share a request.
+/// let created = producer.send(Record::to("orders").key("42").value("created")).await?;
+/// let paid = producer.send(Record::to("orders").key("42").value("paid")).await?;
+/// for delivery in [created, paid] {
+///     let placed = delivery.await?;
+///     println!("partition {}, offset {:?}", placed.partition, placed.offset);
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 #[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in `Deliveries`"]
 pub struct Delivery {

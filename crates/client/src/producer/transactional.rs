@@ -218,6 +218,18 @@ impl PreparedTransaction {
 /// An open transaction. If it is dropped before [`commit`](Self::commit) is called, it is aborted in the background.
 ///
 /// It has the `tracing` span `transaction`, with the fields `transactional_id` and `outcome`.
+///
+/// ```no_run
+/// # async fn run(mut producer: milena::TransactionalProducer) -> milena::Result<()> {
+/// use milena::Record;
+///
+/// let mut transaction = producer.begin().await?;
+/// transaction.send(Record::to("debits").key("alice").value("5")).await?; // an early return aborts
+/// transaction.send(Record::to("credits").key("bob").value("5")).await?;
+/// transaction.commit().await?; // waits for both records
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped is aborted: call `commit`"]
 pub struct Transaction<'a> {

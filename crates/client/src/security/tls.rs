@@ -24,6 +24,33 @@ use crate::error::{Error, Result};
 ///
 /// Files are read when a client is built, and again for each new connection. If changed files are invalid, the client logs a
 /// warning and keeps the previous certificates.
+///
+/// # Unusual certificates
+///
+/// Like Java, Milena's client and broker accept these certificates:
+///
+/// | case | note |
+/// |---|---|
+/// | a CA, a broker or a client with a P-521 key | needs the feature `p521`, which the command has |
+/// | a CA, a broker or a client with an RSA-PSS key | a broker or client with such a key needs TLS 1.3 |
+/// | a broker or client certificate with `CA:TRUE` | if it has a `keyUsage`, that must include `digitalSignature` |
+/// | a client certificate of version 1, as plain `openssl x509 -req` creates it | |
+/// | `ssl.client.auth=requested`, and a client certificate from a CA that the broker does not name | the client warns, and connects without it |
+///
+/// Milena rejects the following ones, although Java accepts them:
+///
+/// | case | solution |
+/// |---|---|
+/// | a signature with SHA-1 | sign again with SHA-256 |
+/// | an RSA key below 2,048 bits, or an Ed448 key | use RSA with 2,048 bits or more, P-256, P-384, P-521 or Ed25519 |
+/// | an RSA-PSS signature whose salt is not as long as its hash | sign again with `-sigopt rsa_pss_saltlen:digest` |
+/// | a broker with an RSA-PSS key and only TLS 1.2 | enable TLS 1.3 |
+/// | a certificate with only `anyExtendedKeyUsage`, or an intermediate CA whose `extendedKeyUsage` lacks the role | issue it again with `serverAuth` or `clientAuth` |
+/// | a name outside the `nameConstraints` of a CA in the trust store, or any CA with `nameConstraints` for the subject | use another CA |
+/// | a trusted CA of version 1 that is not self-signed | issue it again with `CA:TRUE` |
+/// | a broker or client certificate that is in the trust store itself, but has expired or is not valid yet | issue it again |
+/// | a client whose subject has a `UniversalString`, or an identifier with a number above 32 bits | issue it again without that attribute |
+/// | a broker certificate without a `subjectAltName`, unless it is in the trust store itself | issue it again with one |
 #[derive(Clone, Default)]
 pub struct Tls {
     pub(super) settings: SslSettings,

@@ -33,6 +33,17 @@ const REFERENCE_DEPTH_MAX: usize = 32;
 ///
 /// Its requests run on a thread of its own, so its futures work with any executor. It does not repeat a failed request, but tries each
 /// URL once. All methods can fail with [`ErrorKind::Unavailable`] and [`ErrorKind::Denied`].
+///
+/// ```no_run
+/// # async fn run() -> Result<(), milena::BoxError> {
+/// use milena_schemas::{Format, Schema, SchemaRegistry};
+///
+/// let registry = SchemaRegistry::new("http://localhost:8081")?;
+/// registry.register("orders-key", &Schema::new(Format::Avro, r#""string""#)).await?;
+/// println!("{:?}", registry.subjects().await?);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct SchemaRegistry(Arc<Shared>);
 

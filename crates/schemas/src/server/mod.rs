@@ -14,6 +14,23 @@
 //! # }
 //! ```
 //!
+//! # Which changes it accepts
+//!
+//! - **Avro** follows the resolution rules of its specification, as Java's library does. Logical types are ignored.
+//! - **Protobuf** compares fields by their numbers. You can add, remove and rename fields, add messages, change enums, and change a type to
+//!   one with the same encoding, such as `int32` to `int64`. You cannot change the package, remove a message, change a field's message
+//!   type, change `required`, or change `repeated` for numbers. Nor can you move a field out of a oneof that remains, or combine fields
+//!   into a oneof if they could be set together before.
+//! - **JSON Schema** requires the reader to accept every value that the writer allows. So you can add a property only to an object with
+//!   `additionalProperties: false`, because otherwise old records may already have that property with any value. A new required property is
+//!   rejected even if it has a `default`, although Confluent's registry accepts that.
+//!
+//! The compatibility of two JSON Schemas cannot always be decided. If the registry cannot prove it, it rejects the change as `undecidable`.
+//! That happens with a new or changed `pattern`, `format`, `contains` or `if`, with `unevaluatedProperties`, and with branches of a `oneOf`
+//! that may overlap. If you know that the change is safe, set the subject's level to `NONE` while you register it.
+//!
+//! # How it works
+//!
 //! A request goes through `http` (connections and limits) and `store` (the topic `_schemas`). The function `api::respond` then makes the
 //! response from the `state`, without I/O. If it returns records too, the store writes them before the response is sent.
 

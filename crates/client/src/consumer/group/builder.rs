@@ -18,6 +18,21 @@ use crate::error::Result;
 /// Collects the settings of a [`GroupConsumer`].
 ///
 /// `C` is the type of the consumer: this one, or that of [`milena::blocking`](crate::blocking::GroupConsumer).
+///
+/// ```no_run
+/// # async fn run() -> milena::Result<()> {
+/// use milena::Consumer;
+/// use milena::consumer::OffsetReset;
+///
+/// let mut consumer = Consumer::builder("localhost:9092")
+///     .group("billing")
+///     .auto_offset_reset(OffsetReset::Earliest) // otherwise a new group reads only new records
+///     .set("group.protocol", "consumer") // the settings of the group come after `group`
+///     .build()?;
+/// consumer.subscribe(["orders"])?;
+/// # Ok(())
+/// # }
+/// ```
 pub struct GroupConsumerBuilder<C = GroupConsumer> {
     settings: Settings<GroupConfig>,
     listener: Option<Box<dyn AnyListener>>,

@@ -33,6 +33,10 @@ use crate::error::{Error, ErrorKind, Result};
 /// ```
 ///
 /// Dropping this closes the consumer and ends all readers.
+///
+/// The consumer counts as polling while the program waits in [`next`](Self::next) or in any reader's `poll`, so max.poll.interval.ms does
+/// not catch a single stuck reader. Readers cannot be combined with a rebalance listener, and their offsets cannot be committed in a
+/// transaction.
 #[derive(Debug)]
 pub struct Partitions {
     consumer: GroupConsumer,

@@ -39,6 +39,59 @@ use crate::machine::Machine;
 ///   commits cover all polled records again, so keep your records until their write has succeeded.
 ///
 /// In both cases auto-commit skips its turn, also in `close`, and a transaction that takes the consumer's offsets is aborted.
+///
+/// # Example
+///
+/// This loop collects records for a database, and writes them once a second and before a partition moves. A batch handler
+/// (`GroupConsumer::process_batches`) does the same with less code.
+///
+/// ```no_run
+/// use milena::consumer::{GroupControl, RebalanceListener};
+/// use milena::{ConsumerRecord, ErrorKind, GroupConsumer, Result, TopicPartition};
+/// use std::sync::Arc;
+/// use std::time::Duration;
+/// use tokio::sync::Mutex;
+/// # async fn insert(_: &[ConsumerRecord]) -> Result<()> { Ok(()) }
+///
+/// // Give a clone to `rebalance_listener`, and build the consumer with `.auto_commit(false)`.
+/// #[derive(Clone, Default)]
+/// struct Batch(Arc<Mutex<Vec<ConsumerRecord>>>);
+///
+/// impl Batch {
+///     async fn flush(&self, control: &GroupControl) -> Result<()> {
+///         let mut rows = self.0.lock().await;
+///         insert(&rows).await?;
+///         rows.clear(); // only now, and not with `mem::take` before the write
+///         match control.commit().await {
+///             Err(error) if matches!(error.kind(), ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed) => Ok(()),
+///             committed => committed,
+///         }
+///     }
+/// }
+///
+/// impl RebalanceListener for Batch {
+///     async fn revoked(&mut self, control: &GroupControl, _: &[TopicPartition]) -> Result<()> {
+///         self.flush(control).await
+///     }
+/// }
+///
+/// async fn run(consumer: &mut GroupConsumer, batch: Batch) -> Result<()> {
+///     let control = consumer.control();
+///     let mut timer = tokio::time::interval(Duration::from_secs(1));
+///     loop {
+///         tokio::select! {
+///             polled = consumer.poll() => {
+///                 let Some(records) = polled? else { return Ok(()) };
+///                 let mut rows = batch.0.lock().await;
+///                 for record in &records {
+///                     rows.push(record?);
+///                 }
+///             }
+///             _ = timer.tick() => batch.flush(&control).await?,
+///         }
+///     }
+/// }
+/// ```
 pub trait RebalanceListener: Send + 'static {
     /// Called when partitions were added to this member. Their records are returned after this method has completed. A
     /// [seek](GroupControl::seek) has priority over the committed offset.

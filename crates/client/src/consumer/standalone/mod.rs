@@ -283,6 +283,19 @@ pub(crate) fn check_start(partition: &TopicPartition, start: StartAt, has_group:
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
 ///
 /// `C` is the type of the consumer: this one, or that of [`milena::blocking`](crate::blocking::Consumer).
+///
+/// ```no_run
+/// # async fn run() -> milena::Result<()> {
+/// use milena::Consumer;
+/// use milena::consumer::IsolationLevel;
+///
+/// let consumer = Consumer::builder("localhost:9092")
+///     .isolation_level(IsolationLevel::ReadCommitted)
+///     .set("fetch.max.wait.ms", "100")
+///     .build()?; // for a member of a group, call `group` before `build`
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct ConsumerBuilder<C = Consumer> {
     pub(crate) settings: Settings<ConsumerConfig>,

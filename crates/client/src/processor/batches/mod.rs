@@ -61,6 +61,26 @@ impl GroupConsumer {
 ///
 /// So the handler sees records again after a failure, and also after a crash. It must be atomic or idempotent to store no record twice
 /// within a run, and idempotent to store none twice at all.
+///
+/// ```no_run
+/// # async fn upsert(_: &[milena::ConsumerRecord]) -> Result<(), milena::processor::HandlerError> { Ok(()) }
+/// # async fn run(mut consumer: milena::GroupConsumer, producer: milena::Producer) -> milena::Result<()> {
+/// use std::time::Duration;
+///
+/// consumer.subscribe(["payments"])?;
+/// consumer
+///     .process_batches()
+///     .max_records(5_000)
+///     .handler_timeout(Duration::from_secs(5))
+///     .dead_letter(&producer, "payments.dlq")
+///     .run_until(tokio::signal::ctrl_c(), async |records| {
+///         // `upsert` returns `HandlerError::permanent` if the database rejects a row.
+///         Ok(milena::dependency(upsert(records)).await?)
+///     })
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 #[must_use = "a processor does nothing until it is run"]
 pub struct BatchProcessor {
@@ -107,6 +127,8 @@ impl BatchProcessor {
     ///
     /// The limit applies to each call of a [`dependency`](crate::dependency()), and separately to the handler's own work. Only a timeout in
     /// its own work can turn a record into a dead letter. See [`Processor::handler_timeout`](super::Processor::handler_timeout).
+    ///
+    /// Each new batch has the full size again, so lower `max_records` if the log keeps reporting timeouts while the database is healthy.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.settings.handler_timeout = Some(timeout);
         self
