@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use crate::book::blocks;
 use crate::support::{Finished, Running, Sandbox, earthquakes, words};
 
 /// A format with all parts of a record except its topic.
@@ -51,8 +52,8 @@ impl Recipe {
         let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md"))
             .unwrap();
         let (_, section) = page.split_once("## Copy a topic\n").unwrap();
-        let (_, code) = section.split_once("```bash\n").unwrap();
-        code.split_once("```").unwrap().0.to_owned()
+        let (_, code) = blocks(section).next().unwrap();
+        code.to_owned()
     }
 
     fn run(&self, script: &str) -> Finished {

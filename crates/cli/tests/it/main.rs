@@ -7,6 +7,7 @@
 
 mod admin;
 mod bad_input;
+mod book;
 mod broker;
 mod check;
 mod check_setup;
