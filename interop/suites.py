@@ -36,6 +36,9 @@ NOT_QUICK = {1, 11, 12, 13, 15, 18, 19, 26, 30, 45, 81, 82, 89, 102, 113, 122, 1
 KIP_848 = {18, 19, 26, 29, 30, 33, 45, 50, 56, 69, 89, 91, 93, 99, 102, 103, 113, 118, 122, 130, 140}
 SHARE_GROUPS = {*range(170, 174), *range(175, 182), 184, 185}
 LEFT_OUT = {38, 174, 190}
+# These tests have races of their own. In 0091, a consumer can get the partition of another that has just closed. 0113 can wait for a further
+# callback although both members have their partitions. So each may run a second time, which the result counts.
+FLAKY = {"0091-consumer", "0113-classic", "0113-consumer"}
 
 # The source package of kafka-python lacks this module.
 SERVICES = """
@@ -131,7 +134,10 @@ def librdkafka(milena, selection):
     tests = [test for test in tests if selection in test]
     with ThreadPoolExecutor(12) as pool:
         results = list(pool.map(lambda test: run_librdkafka_test(milena, folder, test), tests))
-    print(results.count("FAILED AS ON KAFKA"), "failed as on Kafka", end=", ")
+    repeated = [index for index, test in enumerate(tests) if test in FLAKY and results[index] == "FAILED"]
+    for index in repeated:
+        results[index] = run_librdkafka_test(milena, folder, tests[index])
+    print(f"{len(repeated)} flaky tests repeated, {results.count('FAILED AS ON KAFKA')} failed as on Kafka", end=", ")
     return report(results.count("PASSED"), results.count("SKIPPED"), [test for test, result in zip(tests, results) if result == "FAILED"])
 
 
