@@ -36,6 +36,7 @@ jobs:
           - suites
           - frameworks
           - packages
+          - image
           - soak
           - restarts
           - scale
@@ -49,8 +50,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The report lists the commits since the earlier attempts.
-          fetch-depth: 0
       - uses: ./.github/actions/toolchains
       - name: Install cargo-fuzz
         if: matrix.step == 'fuzz'
@@ -70,5 +69,6 @@ jobs:
         with:
           name: ${{ matrix.step }}
           path: |
+            target/qualify/report.md
             target/qualify/*/output.log
             fuzz/artifacts

@@ -25,7 +25,7 @@ enum Command {
     Packages(packages::Args),
     /// Plants known defects in a copy of the client and the broker. Fails if the simulation does not find one of them.
     Planted(planted::Args),
-    /// Runs all long checks on the current commit, and writes docs/qualification.md. An interrupted run continues where it has stopped.
+    /// Runs all long checks on the current commit, and writes target/qualify/report.md. An interrupted run continues where it has stopped.
     Qualify(qualify::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
     /// crates, import cycles, C code in the default build.

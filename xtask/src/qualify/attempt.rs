@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Attempt {
-    pub(super) step: String,
     pub(super) commit: String,
-    /// No other attempt uses these seeds.
+    /// No other attempt of the step uses these seeds.
     pub(super) seeds: Range<u64>,
     pub(super) part_count: usize,
     /// The results of the parts that have ended, in the order of the step.

@@ -1,7 +1,8 @@
-//! Runs all long checks on the current commit, and writes their results to a page of the book.
+//! Runs all long checks on the current commit, and writes a report to `target/qualify`.
 //!
-//! The checks are ordinary commands, which `steps` lists. Together they take most of a day, so each step is divided into parts, and the
-//! results are saved after each part. An interrupted run continues with the part that it had not finished.
+//! The checks are ordinary commands, which `steps` lists. Together they take hours, so each step is divided into parts, and the results
+//! are saved after each part. An interrupted run continues with the part that it had not finished. Each step has a file of its own, so
+//! several processes can run different steps side by side.
 //!
 //! An [`Attempt`] is one run of a step on one version of the code. Attempts are never deleted or overwritten, so repeating a step until
 //! it passes does not hide its earlier failures.
@@ -9,14 +10,14 @@
 #![allow(clippy::print_stdout, reason = "the command prints its results")]
 
 mod attempt;
-mod page;
+mod report;
 mod steps;
 #[cfg(test)]
 #[cfg(unix)]
 mod tests;
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Instant, SystemTime};
 
@@ -26,9 +27,9 @@ use self::attempt::{Attempt, Outcome, PartResult};
 use self::steps::{Part, Parts, STEPS, Step};
 use crate::source;
 
-const RESULTS: &str = "docs/results/qualification.json";
-const PAGE: &str = "docs/qualification.md";
-const LOGS: &str = "target/qualify";
+/// The results, the logs and the report.
+const FOLDER: &str = "target/qualify";
+const REPORT: &str = "target/qualify/report.md";
 
 /// Selects all files except the documents, in a command of git.
 const CODE: [&str; 4] = ["--", ".", ":!docs", ":!*.md"];
@@ -43,32 +44,22 @@ pub(crate) struct Args {
     /// Print the steps with their commands, and run nothing.
     #[arg(long)]
     list: bool,
-    /// Write the page from the saved results, and run nothing.
+    /// Write the report from the saved results, and run nothing.
     #[arg(long)]
     render: bool,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
-    Qualification::load(source::root(), STEPS)?.run(args)
+    Qualification { root: source::root(), steps: STEPS }.run(args)
 }
 
 struct Qualification {
     root: PathBuf,
     steps: &'static [Step],
-    /// In the order in which they began.
-    attempts: Vec<Attempt>,
 }
 
 impl Qualification {
-    fn load(root: PathBuf, steps: &'static [Step]) -> Result<Self> {
-        let attempts = match std::fs::read(root.join(RESULTS)) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-            bytes => serde_json::from_slice(&bytes?).with_context(|| format!("cannot read {RESULTS}"))?,
-        };
-        Ok(Self { root, steps, attempts })
-    }
-
-    fn run(&mut self, args: &Args) -> Result<()> {
+    fn run(&self, args: &Args) -> Result<()> {
         for name in &args.names {
             ensure!(
                 self.steps.iter().any(|step| step.name == name),
@@ -82,7 +73,8 @@ impl Qualification {
             selected.for_each(|step| println!("{step}"));
             return Ok(());
         }
-        self.save()?;
+        std::fs::create_dir_all(self.root.join(FOLDER))?;
+        self.write_report()?;
         if args.render {
             return Ok(());
         }
@@ -96,60 +88,60 @@ impl Qualification {
         }
         ensure!(
             failed.is_empty(),
-            "these steps have not passed: {}. See {PAGE} and {LOGS}",
+            "these steps have not passed: {}. See {REPORT}, and the logs beside it",
             failed.join(", ")
         );
         Ok(())
     }
 
-    fn run_step(&mut self, step: &Step, again: bool) -> Result<()> {
-        let index = self.select_attempt(step, again)?;
-        let parts = step.parts(self.attempts[index].seeds.start);
-        let remaining = parts.get(self.attempts[index].results.len()..).unwrap_or_default();
+    fn run_step(&self, step: &Step, again: bool) -> Result<()> {
+        let mut attempts = self.load(step)?;
+        if again || !self.can_continue(attempts.last())? {
+            attempts.push(self.new_attempt(step, attempts.last())?);
+        }
+        let index = attempts.len() - 1;
+        let parts = step.parts(attempts[index].seeds.start);
+        let remaining = parts.get(attempts[index].results.len()..).unwrap_or_default();
         if !remaining.is_empty() {
-            self.ensure_unchanged(&self.attempts[index].commit)?;
+            self.ensure_unchanged(&attempts[index].commit)?;
             println!("{}: preparing", step.name);
             let is_prepared = self.shell(step.preparation).status()?.success();
             ensure!(is_prepared, "`{}` has failed. Install what it needs, and run again", step.preparation);
         }
         for part in remaining {
             let result = self.run_part(step, part)?;
-            self.ensure_unchanged(&self.attempts[index].commit)?;
+            self.ensure_unchanged(&attempts[index].commit)?;
             println!(
                 "{} {}: {} after {} s. {}",
                 step.name, part.name, result.outcome, result.seconds, result.summary
             );
-            self.attempts[index].results.push(result);
-            self.save()?;
+            attempts[index].results.push(result);
+            self.replace_file(&self.results_of(step), &serde_json::to_string(&attempts)?)?;
+            self.write_report()?;
         }
-        let failures = self.attempts[index].count(Outcome::Failed);
+        let failures = attempts[index].count(Outcome::Failed);
         ensure!(failures == 0, "{failures} of {} parts have failed", parts.len());
         Ok(())
     }
 
-    /// Returns the index of the attempt to continue, which is a new one if necessary.
-    ///
-    /// A complete attempt stays valid after a change of the code, because only a person can tell whether the change affects it. The page
+    /// A complete attempt stays valid after a change of the code, because only a person can tell whether the change affects it. The report
     /// lists such changes. An incomplete attempt is abandoned, so that its results never mix two versions.
-    fn select_attempt(&mut self, step: &Step, again: bool) -> Result<usize> {
-        if !again && let Some(index) = self.attempts.iter().rposition(|attempt| attempt.step == step.name) {
-            let last = &self.attempts[index];
-            if last.results.len() >= last.part_count || self.changes_since(&last.commit)?.is_empty() {
-                return Ok(index);
-            }
-        }
+    fn can_continue(&self, last: Option<&Attempt>) -> Result<bool> {
+        let Some(last) = last else { return Ok(false) };
+        Ok(last.results.len() >= last.part_count || self.changes_since(&last.commit)?.is_empty())
+    }
+
+    fn new_attempt(&self, step: &Step, last: Option<&Attempt>) -> Result<Attempt> {
         // Starting at the Unix time avoids the small seeds that developers use, and those of earlier releases.
         let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-        let first_seed = self.attempts.iter().map(|attempt| attempt.seeds.end).fold(now, u64::max);
+        let first_seed = last.map_or(now, |last| now.max(last.seeds.end));
         let parts = step.parts(first_seed);
-        self.attempts.push(Attempt {
-            step: step.name.to_owned(),
+        Ok(Attempt {
             commit: self.git(&["rev-parse", "--short=10", "HEAD"])?,
             seeds: first_seed..parts.last().map_or(first_seed, |part| part.seeds.end),
             part_count: parts.len(),
             results: Vec::new(),
-        });
-        Ok(self.attempts.len() - 1)
+        })
     }
 
     fn run_part(&self, step: &Step, part: &Part) -> Result<PartResult> {
@@ -168,7 +160,7 @@ impl Qualification {
 
     /// Returns whether the command has passed, and the last line of its output.
     fn run_command(&self, step: &Step, part: &Part, label: &str) -> Result<(bool, String)> {
-        let folder = self.root.join(LOGS).join(format!("{}-{}-{label}", step.name, part.seeds.start));
+        let folder = self.root.join(FOLDER).join(format!("{}-{}-{label}", step.name, part.seeds.start));
         if folder.exists() {
             std::fs::remove_dir_all(&folder)?;
         }
@@ -191,7 +183,7 @@ impl Qualification {
         let mut command = Command::new("bash");
         command.args(["-euo", "pipefail", "-c", script]).current_dir(&self.root).stdin(Stdio::null());
         command.env("MILENA", self.root.join("target/release/milena")).env_remove("CARGO_TARGET_DIR");
-        // The page quotes the last line of the output, which must be the error and not the end of its backtrace.
+        // The report quotes the last line of the output, which must be the error and not the end of its backtrace.
         command.env("RUST_LIB_BACKTRACE", "0");
         command
     }
@@ -215,13 +207,34 @@ impl Qualification {
         Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
     }
 
-    fn save(&self) -> Result<()> {
-        // With a rename, an interruption cannot destroy the earlier results.
-        let temporary = self.root.join(RESULTS).with_extension("tmp");
-        std::fs::write(&temporary, serde_json::to_string(&self.attempts)? + "\n")?;
-        std::fs::rename(&temporary, self.root.join(RESULTS))?;
-        let former = std::fs::read_to_string(self.root.join(PAGE)).unwrap_or_default();
-        let page = page::render(&former, self.steps, &self.attempts, |commit| self.changes_since(commit))?;
-        Ok(std::fs::write(self.root.join(PAGE), page)?)
+    fn results_of(&self, step: &Step) -> PathBuf {
+        self.root.join(FOLDER).join(format!("{}.json", step.name))
+    }
+
+    /// Returns the attempts of a step, in the order in which they began.
+    fn load(&self, step: &Step) -> Result<Vec<Attempt>> {
+        let path = self.results_of(step);
+        match std::fs::read(&path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+            bytes => {
+                serde_json::from_slice(&bytes?).with_context(|| format!("cannot read {}", path.display()))
+            }
+        }
+    }
+
+    fn write_report(&self) -> Result<()> {
+        let results =
+            self.steps.iter().map(|step| Ok((step, self.load(step)?))).collect::<Result<Vec<_>>>()?;
+        self.replace_file(
+            &self.root.join(REPORT),
+            &report::render(&results, |commit| self.changes_since(commit))?,
+        )
+    }
+
+    /// Uses a rename, so that an interruption cannot destroy earlier results, and another process never reads half of a file.
+    fn replace_file(&self, path: &Path, content: &str) -> Result<()> {
+        let temporary = self.root.join(FOLDER).join(format!("{}.tmp", std::process::id()));
+        std::fs::write(&temporary, content)?;
+        Ok(std::fs::rename(&temporary, path)?)
     }
 }

@@ -1,4 +1,4 @@
-//! The page of the book that shows the results.
+//! The report, from which a person writes docs/qualification.md.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,28 +11,21 @@ use super::steps::{Parts, Step};
 const INTRODUCTION: &str = "\
 # Release qualification
 
-Before a release, `cargo xtask qualify` runs the checks that take too long for every change, and writes this page.
-[How Milena is tested](how-tested.md) explains them. Each step consists of parts, such as a thousand seeds or one version of Kafka. The table
-counts the parts of each step's latest attempt, and the details below it include all earlier attempts.
+Each step consists of parts, such as a thousand seeds or one version of Kafka. The table counts the parts of each step's latest attempt, and
+the details below it include all earlier attempts.
 
 | step | what it checks | commit | result |
 |---|---|---|---|
 ";
 
-/// The heading of the only section that a person writes. It explains the failures, and says what became of them.
-const FINDINGS: &str = "\n## Findings\n";
-
-/// Returns the page, with the findings of the `former` one. `changes_since` lists the changes of the code after a commit.
+/// Returns the report on the attempts of each step. `changes_since` lists the changes of the code after a commit.
 pub(super) fn render(
-    former: &str,
-    steps: &[Step],
-    attempts: &[Attempt],
+    results: &[(&Step, Vec<Attempt>)],
     changes_since: impl Fn(&str) -> Result<String>,
 ) -> Result<String> {
     let (mut page, mut details) = (INTRODUCTION.to_owned(), String::new());
     let mut steps_by_commit = BTreeMap::<&str, Vec<&str>>::new();
-    for step in steps {
-        let own: Vec<_> = attempts.iter().filter(|attempt| attempt.step == step.name).collect();
+    for (step, own) in results {
         write!(page, "| {} | {} | ", step.name, step.description)?;
         let Some(latest) = own.last() else {
             writeln!(page, "| **not run** |")?;
@@ -40,7 +33,7 @@ pub(super) fn render(
         };
         writeln!(page, "`{}` | {} |", latest.commit, counts(latest))?;
         steps_by_commit.entry(&latest.commit).or_default().push(step.name);
-        for (index, attempt) in own.iter().filter(|attempt| !attempt.results.is_empty()).enumerate() {
+        for (index, attempt) in own.iter().enumerate() {
             write_attempt(&mut details, step, index + 1, attempt)?;
         }
     }
@@ -53,10 +46,6 @@ pub(super) fn render(
                 names.join(", ")
             )?;
         }
-    }
-    if let Some((_, rest)) = former.split_once(FINDINGS) {
-        page += FINDINGS;
-        page += rest.split_once("\n## ").map_or(rest, |(findings, _)| findings);
     }
     Ok(page + &details)
 }

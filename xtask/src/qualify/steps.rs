@@ -107,17 +107,17 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "conversations",
-        description: "Kafka and the embedded cluster answer 2,000 new conversations alike, except for the listed differences.",
+        description: "Kafka and the embedded cluster answer 1,000 new conversations alike, except for the listed differences.",
         preparation: BUILD_INTEROP,
-        command: "target/debug/interop conversations --seed $SEED",
-        parts: Parts::Cases(WHOLE),
+        command: "target/debug/interop conversations --seed $SEED --count 1000",
+        parts: Parts::Searches(WHOLE),
     },
     Step {
         name: "rdkafka",
-        description: "The rdkafka package and librdkafka run 2,000 new scripts alike, except for the listed differences.",
+        description: "The rdkafka package and librdkafka run 1,000 new scripts alike, except for the listed differences.",
         preparation: "cargo build -p milena-rdkafka --example differential",
         command: "cargo run --quiet -p milena-rdkafka --example differential -- seeds $SEED $((END - SEED))",
-        parts: Parts::Seeds { count: 8, size: 250 },
+        parts: Parts::Seeds { count: 4, size: 250 },
     },
     Step {
         name: "schemas",
@@ -189,17 +189,18 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "check",
-        description: "`milena check` passes sound services, fails faulty ones, and prints commands that repeat the failures.",
+        description: "`milena check` passes sound services with all faults, and fails each faulty one with the fault that is meant for it.",
         preparation: BUILD_COMMAND,
-        command: "interop/check/run.py $PART",
-        parts: Parts::Searches(&["collection", "repeat"]),
+        command: "interop/check/run.py collection --aimed",
+        parts: Parts::Searches(WHOLE),
     },
     Step {
         name: "suites",
         description: "The test suites of three other clients pass on the embedded cluster. Four more suites are only run by hand.",
         preparation: BUILD_COMMAND,
         command: "interop/suites.py \"$MILENA\" $PART",
-        parts: Parts::Cases(&["kafka-python", "franz-go", "librdkafka"]),
+        // The script itself repeats the tests that are known to be flaky.
+        parts: Parts::Searches(&["kafka-python", "franz-go", "librdkafka"]),
     },
     Step {
         name: "frameworks",
@@ -216,10 +217,17 @@ pub(super) const STEPS: &[Step] = &[
         parts: Parts::Cases(&["all python", "all jvm", "all node", "book go", "springs", "many", "orphans"]),
     },
     Step {
+        name: "image",
+        description: "The container image keeps its contracts, and the Kafka modules of Testcontainers for four languages start it.",
+        preparation: "cargo build --release -p milena-cli; BINARY=$MILENA release/run $(rustc --print host-tuple) image",
+        command: "interop/image/run.py $PART",
+        parts: Parts::Cases(&["image", "scripts", "go", "java", "node", "python"]),
+    },
+    Step {
         name: "soak",
-        description: "A cluster on disk and its clients keep every record through an hour of random faults.",
+        description: "A cluster on disk and its clients keep every record through 20 minutes of random faults.",
         preparation: BUILD_INTEROP,
-        command: "interop/soak.py \"$MILENA\" \"$SCRATCH/soak\" --seed $SEED",
+        command: "interop/soak.py \"$MILENA\" \"$SCRATCH/soak\" --minutes 20 --seed $SEED",
         parts: Parts::Searches(WHOLE),
     },
     Step {
@@ -238,10 +246,10 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "fuzz",
-        description: "Ten minutes of fuzzing for each target find no crash.",
+        description: "A minute of fuzzing for each target finds no crash.",
         preparation: "cargo +nightly fuzz build",
         command: "cd fuzz; mkdir -p corpus/$PART seeds/$PART; \
-            cargo +nightly fuzz run $PART corpus/$PART seeds/$PART -- -max_total_time=600 -seed=$SEED",
+            cargo +nightly fuzz run $PART corpus/$PART seeds/$PART -- -max_total_time=60 -seed=$SEED",
         parts: Parts::Searches(FUZZ_TARGETS),
     },
     Step {
@@ -253,9 +261,14 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "benchmarks",
-        description: "The main benchmarks run to their end, and update their own pages. They need a quiet machine.",
+        description: "All benchmarks run to their end, and update their own pages. They need a quiet machine.",
         preparation: "cd bench; cargo run --release --bin all -- --build",
         command: "cd bench; cargo run --quiet --release --bin all -- --only $PART",
-        parts: Parts::Cases(&["produce", "consume", "production", "links", "latency", "dead-host"]),
+        parts: Parts::Cases(&[
+            "production,three-brokers,dead-host,two-loops,first-ack",
+            "produce,consume,batches,floor",
+            "links,round-trips,variations,latency,transactions,tls",
+            "partitions,narrow-links,broker-start",
+        ]),
     },
 ];

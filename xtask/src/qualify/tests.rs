@@ -28,12 +28,12 @@ struct Repository(TempDir);
 impl Repository {
     fn new() -> Self {
         let repository = Self(tempfile::tempdir().unwrap());
-        repository.commit("git init -q; mkdir -p docs/results; echo target > .gitignore");
+        repository.commit("git init -q; echo target > .gitignore");
         repository
     }
 
     fn load(&self) -> Qualification {
-        Qualification::load(self.0.path().to_owned(), SMALL_STEPS).unwrap()
+        Qualification { root: self.0.path().to_owned(), steps: SMALL_STEPS }
     }
 
     fn commit(&self, change: &str) {
@@ -66,7 +66,7 @@ fn interrupted_step_continues_unless_the_code_has_changed() {
     for (change, parts) in [("rm code; touch README.md", "abbc"), ("touch code", "ababc")] {
         let repository = Repository::new();
         assert!(!repository.passes("interrupted", false));
-        assert!(repository.read(PAGE).contains("1 of 3 passed, **2 not run**"));
+        assert!(repository.read(REPORT).contains("1 of 3 passed, **2 not run**"));
         repository.commit(change);
         assert!(repository.passes("interrupted", false));
         assert_eq!(repository.read("target/parts"), parts);
@@ -74,7 +74,7 @@ fn interrupted_step_continues_unless_the_code_has_changed() {
 }
 
 #[test]
-fn page_shows_each_result_that_was_not_a_plain_pass() {
+fn report_shows_each_result_that_was_not_a_plain_pass() {
     for (name, passes, text) in [
         ("flaky", true, "- case passed only when repeated: `too slow`"),
         ("search", false, "- target failed: `too slow`"),
@@ -83,30 +83,20 @@ fn page_shows_each_result_that_was_not_a_plain_pass() {
         let repository = Repository::new();
         for _run in 0..2 {
             assert_eq!(repository.passes(name, false), passes, "{name}");
-            assert!(repository.read(PAGE).contains(text), "{name}");
+            assert!(repository.read(REPORT).contains(text), "{name}");
         }
     }
 }
 
 #[test]
-fn page_lists_later_changes_of_the_code_but_not_of_documents() {
+fn report_lists_later_changes_of_the_code_but_not_of_documents() {
     let repository = Repository::new();
     assert!(repository.passes("seeds", false));
     repository.commit("touch README.md");
     repository.commit("touch code");
     assert!(repository.passes("seeds", false));
-    let page = repository.read(PAGE);
-    assert!(page.contains("touch code") && !page.contains("touch README.md"), "{page}");
-}
-
-#[test]
-fn page_keeps_its_findings() {
-    let repository = Repository::new();
-    assert!(repository.passes("seeds", false));
-    let page = repository.read(PAGE).replacen("\n## ", "\n## Findings\n\nIt was the disk.\n\n## ", 1);
-    std::fs::write(repository.0.path().join(PAGE), &page).unwrap();
-    assert!(repository.passes("seeds", false));
-    assert_eq!(repository.read(PAGE), page);
+    let report = repository.read(REPORT);
+    assert!(report.contains("touch code") && !report.contains("touch README.md"), "{report}");
 }
 
 #[test]
