@@ -2,7 +2,7 @@
 """Tests the container image (Linux). Build it first with `release/run TARGET image`. The arguments name parts; without any, all run.
 
   image                 It starts, stops, keeps its records, and has our three variables. Prints the time until it is ready.
-  scripts               It runs the start scripts of the modules for Rust and .NET, which are replayed here, and Confluent's key stores.
+  scripts               It runs the start scripts of the modules for Rust and .NET, which are replayed here, and reads mounted files.
   go java node python   The unmodified Kafka module of Testcontainers starts it, and a client produces, and consumes in a group.
 
 Needs `docker`, for which Podman's API will do, keytool, and the toolchain of each language. If the engine has no registry to pull from,
@@ -110,8 +110,9 @@ def image():
     volume = f"milena-image-test-{uuid.uuid4().hex[:8]}"
     times = []
     try:
-        for expected in ["1\n", "1\n2\n", "1\n2\n3\n"]:
-            with container(options=[f"--volume={volume}:/var/lib/kafka/data"]) as name:
+        # The same volume, at the places at which the images of Confluent and Apache keep their records.
+        for folder, expected in [("/var/lib/kafka/data", "1\n"), ("/var/lib/kafka/data", "1\n2\n"), ("/tmp/kraft-combined-logs", "1\n2\n3\n")]:
+            with container(options=[f"--volume={volume}:{folder}"]) as name:
                 times.append(seconds_until_ready(name))
                 wait_until("the health check", lambda: docker("inspect", "--format={{.State.Health.Status}}", name) == "healthy\n")
                 assert shell(name, "id -u") == "1000\n"
@@ -166,6 +167,12 @@ def scripts():
         start = 'printf "%s" "$0" >/opt/kafka/start.sh; chmod 755 /opt/kafka/start.sh; /opt/kafka/start.sh'
         with container(variables, command=["bash", "-c", start, script], ready=ready) as name:
             assert_advertises(name)
+
+    file = WORK / "server.properties"
+    file.write_text("listeners=SASL_PLAINTEXT://:9092\nsasl.enabled.mechanisms=PLAIN\n")
+    for folder in ["/mnt/shared/config", "/etc/kafka/kraft", "/opt/bitnami/kafka/config"]:
+        with container(options=[f"--volume={file}:{folder}/server.properties:ro"]) as name:
+            assert shell(name, "milena -b localhost topics list 2>/dev/null || echo refused") == "refused\n", folder
 
     make_keys()
     stores = ["KEYSTORE_FILENAME=broker.p12", "KEYSTORE_CREDENTIALS=password", "KEY_CREDENTIALS=password"]

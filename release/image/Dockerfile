@@ -20,7 +20,7 @@ WORKDIR /var/lib/milena
 # A link to the directory in which the broker keeps its records, so that `milena` in the container finds the broker without -b.
 ENV MILENA_DATA=/var/lib/milena/data
 VOLUME /var/lib/kafka/data
-EXPOSE 9092
+# There is no EXPOSE, because on Podman, Testcontainers for Node would wait until that port is published, although it uses another one.
 HEALTHCHECK --interval=1s --timeout=5s --start-period=60s CMD ["/opt/milena/bin/health"]
 # There is no ENTRYPOINT, because Testcontainers and compose files replace the command with a script of their own.
 CMD ["/etc/kafka/docker/run"]

@@ -12,6 +12,7 @@ for mode, container in [("ZooKeeper", KafkaContainer(image)), ("KRaft", KafkaCon
         producer = Producer(settings)
         producer.produce("orders", mode)
         assert producer.flush(30) == 0
+        del producer
         consumer = Consumer({**settings, "group.id": "billing", "auto.offset.reset": "earliest"})
         consumer.subscribe(["orders"])
         record = consumer.poll(30)

@@ -85,12 +85,16 @@ impl ImageVariables {
     /// Returns the settings among the variables. Those with the prefix `KAFKA_CFG_` come last, because they override the others.
     ///
     /// # Errors
-    /// A value has a malformed escape.
+    /// A value has a malformed escape, or a variable belongs to Bitnami's own setup of TLS.
     pub(super) fn settings(&self) -> anyhow::Result<Vec<Property>> {
         let (mut settings, mut of_bitnami) = (Vec::new(), Vec::new());
         for (name, value) in &self.0 {
             let (name, settings) = match (name.strip_prefix(BITNAMI_PREFIX), name.strip_prefix("KAFKA_")) {
                 (Some(name), _) => (name, &mut of_bitnami),
+                (None, Some(own)) if own.starts_with("TLS_") || own == "CERTIFICATE_PASSWORD" => bail!(
+                    "{name} is not supported: describe the stores with KAFKA_CFG_SSL_KEYSTORE_LOCATION, _PASSWORD and _TYPE and the same \
+                     for TRUSTSTORE, and ask for client certificates with KAFKA_CFG_SSL_CLIENT_AUTH"
+                ),
                 (None, Some(name)) if !NO_SETTINGS.contains(&name) => (name, &mut settings),
                 _ => continue,
             };
@@ -326,6 +330,12 @@ mod tests {
         let whole = "KAFKA_PROCESS_ROLES=controller,broker KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1";
         assert_eq!(check(whole).unwrap(), None);
         assert!(check("KAFKA_ZOOKEEPER_CONNECT=z:1").unwrap().unwrap().contains("whole cluster"));
+    }
+
+    #[test]
+    fn security_57_bitnamis_own_variables_for_tls_stop_the_start() {
+        let error = variables("KAFKA_TLS_CLIENT_AUTH=required").settings().err().unwrap();
+        assert!(error.to_string().contains("KAFKA_CFG_SSL_CLIENT_AUTH"), "{error}");
     }
 
     #[test]
