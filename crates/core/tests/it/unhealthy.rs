@@ -650,17 +650,21 @@ fn metadata_71_suspected_leader_does_not_hold_up_a_full_refresh() {
     assert_eq!(cluster.topic("other").expect("it is in use").partitions[0].leader, Some(2));
 }
 
+/// After the longer delay, the broker counts as unresponsive.
 #[test]
 fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
-    let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
-    test.harness.peer.script(ApiKey::Metadata, |_, _| Reply::After(ms(100), Box::new(Reply::AsUsual)));
-    test.harness.advance(secs(1));
-    test.shared.metadata().request_update(RefreshReason::Requested);
-    let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
-    assert!(test.outcome(sent).is_ok());
-    test.shared.begin_close(asked_at + secs(10));
-    test.harness.run_until(secs(1), |harness| harness.engine.is_closed());
-    assert!(test.harness.now - asked_at >= ms(100));
+    for delay in [ms(100), secs(8)] {
+        let mut test =
+            Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+        test.harness.advance(secs(1));
+        test.harness.peer.script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
+        test.shared.metadata().request_update(RefreshReason::Requested);
+        let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
+        assert!(test.outcome(sent).is_ok());
+        test.shared.begin_close(asked_at + secs(60));
+        test.harness.run_until(delay + secs(1), |harness| harness.engine.is_closed());
+        assert!(test.harness.now - asked_at >= delay);
+    }
 }
 
 /// The error of a record whose leader, broker 2, has never been reachable.

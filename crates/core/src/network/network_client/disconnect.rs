@@ -43,13 +43,13 @@ impl NetworkClient {
     /// Whether closing the client now could lose batches that were sent with acks=0 (behaviour unhealthy_69).
     ///
     /// Such batches count as delivered when the socket has taken them. If a response to another request then arrives at the closed socket,
-    /// TCP resets the connection, and the broker loses what it has not read yet. An unresponsive broker does not count, because its
-    /// response may never come.
+    /// TCP resets the connection, and the broker loses what it has not read yet.
+    ///
+    /// That includes a broker that counts as unresponsive. On a slow link, a metadata request waits behind our own batches for seconds, so
+    /// the broker gets that mark exactly when the most batches are at risk. If it is really dead, the request times out and ends the wait.
     pub(crate) fn may_lose_writes(&self) -> bool {
-        self.nodes.iter().any(|(_, state)| match &state.channel {
-            Some(channel) => channel.in_flight.may_lose_writes() && !state.responsiveness.is_unresponsive(),
-            None => false,
-        })
+        let mut channels = self.nodes.iter().filter_map(|(_, state)| state.channel.as_ref());
+        channels.any(|channel| channel.in_flight.may_lose_writes())
     }
 
     /// Closes a connection after a response that cannot be decoded. What follows on it cannot be trusted.
