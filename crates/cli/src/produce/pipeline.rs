@@ -21,6 +21,8 @@ use crate::signals::Stop;
 
 /// How long to wait for records in flight after Ctrl-C.
 pub(super) const FLUSH_LIMIT: Duration = Duration::from_secs(10);
+/// How long the sockets may take to send the last records with acks=0. It is long enough for megabytes on a slow link.
+const CLOSE_LIMIT: Duration = Duration::from_mins(10);
 /// The number of records to send before the results are checked again.
 const HARVEST_EVERY: u32 = 256;
 
@@ -333,8 +335,18 @@ impl<'a> Pipeline<'a> {
             interrupted = true;
             self.drain(producer, stop.asked(2), Some(FLUSH_LIMIT)).await;
         }
-        let _ = producer.close(Duration::ZERO).await;
-        !interrupted
+        // With acks=0, a record has its result when the socket has taken it, and only `close` waits until it is safe to close that socket.
+        let timeout = match (self.outstanding.is_empty(), interrupted) {
+            (false, _) => Duration::ZERO,
+            (true, true) => FLUSH_LIMIT,
+            (true, false) => CLOSE_LIMIT,
+        };
+        tokio::select! {
+            biased;
+            // Ignore the error: the result of each record is counted.
+            _ = producer.close(timeout) => !interrupted,
+            () = stop.asked(u32::from(interrupted) + 1) => false,
+        }
     }
 
     /// Sends all queued records, and waits for their results. Returns false if `given_up` or the limit came

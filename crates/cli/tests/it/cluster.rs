@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::Sandbox;
+use crate::support::{Sandbox, words};
 
 fn status(sandbox: &Sandbox) -> Vec<Value> {
     let text = sandbox.ok(&["cluster", "status", "--json"]);
@@ -228,4 +228,19 @@ fn status_shows_a_failed_disk() {
     let mut producer = sandbox.start(&["produce", "-t", "t"]);
     producer.stdin().write_all(b"a\n").unwrap();
     assert!((0..10_000).any(|_| shows_failure()));
+}
+
+/// The command's metadata request waits behind its batches. If its response met a closed socket, the reset would destroy those batches.
+#[test]
+fn unhealthy_69_produce_with_acks_0_loses_nothing_on_a_slow_link() {
+    let sandbox = Sandbox::new();
+    let (_cluster, _) = sandbox.cluster();
+    sandbox.ok(&["topics", "create", "t", "-p", "3", "-r", "1"]);
+    for broker in ["1", "2", "3"] {
+        sandbox.ok(&["cluster", "throttle", broker, "200000"]);
+    }
+    let lines: Vec<_> = (0..6_000).map(|number| format!("{number}:{number:0200}\n")).collect();
+    sandbox.run_with(&words("produce t -K : -X acks=0 -X metadata.max.age.ms=100"), &lines.concat()).ok();
+    sandbox.ok(&["cluster", "heal"]);
+    assert_eq!(sandbox.ok(&["consume", "t", "-c", "6000"]).lines().count(), 6_000);
 }
