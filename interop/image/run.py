@@ -174,6 +174,10 @@ def scripts():
         with container(options=[f"--volume={file}:{folder}/server.properties:ro"]) as name:
             assert shell(name, "milena -b localhost topics list 2>/dev/null || echo refused") == "refused\n", folder
 
+    private = ["kafka-server-start", "/etc/kafka/server.properties", "--override", "listeners=PLAINTEXT://localhost:9092"]
+    with container(command=private) as name:
+        assert shell(name, 'nc -z localhost 9092; nc -z "$(hostname -i)" 9092 || echo closed') == "closed\n"
+
     make_keys()
     stores = ["KEYSTORE_FILENAME=broker.p12", "KEYSTORE_CREDENTIALS=password", "KEY_CREDENTIALS=password"]
     variables = ["KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093", *(f"KAFKA_SSL_{store}" for store in stores)]
