@@ -240,7 +240,7 @@ fn unhealthy_69_produce_with_acks_0_loses_nothing_on_a_slow_link() {
         sandbox.ok(&["cluster", "throttle", broker, "200000"]);
     }
     let lines: Vec<_> = (0..6_000).map(|number| format!("{number}:{number:0200}\n")).collect();
-    sandbox.run_with(&words("produce t -K : -X acks=0 -X metadata.max.age.ms=100"), &lines.concat()).ok();
+    sandbox.run_with(&words("produce t -K : -X acks=0 -X metadata.max.age.ms=100"), lines.concat()).ok();
     sandbox.ok(&["cluster", "heal"]);
     assert_eq!(sandbox.ok(&["consume", "t", "-c", "6000"]).lines().count(), 6_000);
 }
