@@ -98,44 +98,52 @@ def make_keys():
     (KEYS / "password").write_text("changeit\n")
 
 
-def seconds_until_ready(name):
-    """Compares the engine's time of the start with its time of the line in the log."""
-    line = next(line for line in docker("logs", "--timestamps", name).splitlines() if READY in line)
-    times = [line.split()[0], docker("inspect", "--format={{json .State.StartedAt}}", name).strip('"\n')]
-    ready_at, started_at = (float(subprocess.check_output(["date", "+%s.%N", "--date", text])) for text in times)
-    return ready_at - started_at
+def seconds_until_ready(variables=()):
+    """Returns the median time from the call of `docker start` until its output has the line, so it includes the engine's work."""
+    times = []
+    for _ in range(5):
+        name = docker("create", *(f"--env={variable}" for variable in variables), IMAGE).strip()
+        started_at = time.monotonic()
+        with subprocess.Popen(["docker", "start", "--attach", name], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as start:
+            is_ready = any(READY in line for line in start.stdout)
+            times.append(time.monotonic() - started_at)
+            docker("rm", "--force", "--volumes", name)
+        assert is_ready
+    return statistics.median(times)
 
 
 def image():
     volume = f"milena-image-test-{uuid.uuid4().hex[:8]}"
-    times = []
     try:
         # The same volume, at the places at which the images of Confluent and Apache keep their records.
         for folder, expected in [("/var/lib/kafka/data", "1\n"), ("/var/lib/kafka/data", "1\n2\n"), ("/tmp/kraft-combined-logs", "1\n2\n3\n")]:
             with container(options=[f"--volume={volume}:{folder}"]) as name:
-                times.append(seconds_until_ready(name))
                 wait_until("the health check", lambda: docker("inspect", "--format={{.State.Health.Status}}", name) == "healthy\n")
                 assert shell(name, "id -u") == "1000\n"
-                assert shell(name, f"echo {len(times)} | milena produce t >/dev/null; milena consume t -e") == expected
+                assert shell(name, f"echo {len(expected.split())} | milena produce t >/dev/null; milena consume t -e") == expected
                 docker("stop", "--timeout=30", name)
                 assert exit_code(name) == 0
     finally:
         docker("volume", "rm", "--force", volume)
 
-    variables = ["MILENA_BROKERS=3", "MILENA_SCHEMA_REGISTRY_PORT=8081", "MILENA_UI_PORT=8092", "MILENA_UI_TOKEN=" + uuid.uuid4().hex]
+    token = uuid.uuid4().hex
+    variables = ["MILENA_BROKERS=3", "MILENA_SCHEMA_REGISTRY_PORT=8081", "MILENA_UI_PORT=8092", f"MILENA_UI_TOKEN={token}"]
     with container(variables, ["--publish=127.0.0.1::8081", "--publish=127.0.0.1::8092"]) as name:
-        of_cluster = seconds_until_ready(name)
         assert urllib.request.urlopen(f"http://{published(name, 8081)}/subjects").read() == b"[]"
-        browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
-        assert b"<html" in browser.open(f"http://{published(name, 8092)}/?token={variables[-1].split('=')[1]}").read()
-        shell(name, "milena cluster kill 1")
+        console = f"http://{published(name, 8092)}"
+        headers = {"authorization": f"Bearer {token}", "content-type": "application/json"}
+        assert b"<html" in urllib.request.urlopen(urllib.request.Request(console, headers=headers)).read()
+        shell(name, "milena topics create orders")
+        urllib.request.urlopen(urllib.request.Request(f"{console}/api/faults", b'{"command":"kill","broker":1}', headers))
+        assert re.search(r"1 +localhost:9092 +down", shell(name, "milena cluster status"))
         assert_serves(name, "--bootstrap-server localhost:9093")
         docker("stop", "--timeout=30", name)
         assert exit_code(name) == 0
 
     with container(["KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093"], ready="MILENA_BROKERS=3") as name:
         assert exit_code(name) == 2
-    print(f"ready after {statistics.median(times):.2f} s, and with three brokers, the registry and the console after {of_cluster:.2f} s")
+    alone, with_all = seconds_until_ready(), seconds_until_ready(variables)
+    print(f"ready after {alone:.2f} s, and with three brokers, the registry and the console after {with_all:.2f} s")
 
 
 def scripts():
