@@ -1,5 +1,6 @@
 //! The leader epochs of a log: which epoch wrote which offsets (KIP-101).
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -94,6 +95,26 @@ impl LeaderEpochFileCache {
         epoch < 0 || self.epoch_for_offset(start_offset).is_some_and(|known| known >= epoch)
     }
 
+    /// The entries that outlive a restart of a log with these offsets: those that have records.
+    ///
+    /// A log that retention has emptied also keeps its first entry. Nothing else says which history its deleted records belonged to, and
+    /// the controller needs that to tell a replica that continues this history from one with records that were never committed.
+    pub(crate) fn durable_entries(&self, log: Range<i64>) -> &[EpochEntry] {
+        let with_records = self.entries.partition_point(|entry| entry.start_offset < log.end);
+        match self.entries.first() {
+            Some(first) if log.is_empty() && log.end > 0 && first.start_offset == log.end => {
+                std::slice::from_ref(first)
+            }
+            _ => self.entries.split_at(with_records).0,
+        }
+    }
+
+    /// Adapts the entries of the file to the offsets with which its log was opened.
+    pub(crate) fn restrict_to(&mut self, log: Range<i64>) {
+        self.entries.truncate(self.durable_entries(log.clone()).len());
+        self.truncate_from_start(log.start);
+    }
+
     /// Removes the epochs that start at or after `end_offset`.
     pub(crate) fn truncate_from_end(&mut self, end_offset: i64) {
         self.entries.retain(|entry| entry.start_offset < end_offset);
@@ -115,7 +136,8 @@ impl LeaderEpochFileCache {
     }
 }
 
-/// The file of the leader epochs (Kafka: `LeaderEpochCheckpointFile`). It contains only epochs with records.
+/// The file of the leader epochs (Kafka: `LeaderEpochCheckpointFile`). It contains the
+/// [`durable_entries`](LeaderEpochFileCache::durable_entries).
 #[derive(Debug)]
 pub(crate) struct LeaderEpochCheckpointFile {
     fs: SharedFileSystem,

@@ -296,11 +296,9 @@ impl Log {
 
     /// The epochs of all records before `end`. They must be written before the recovery point moves.
     pub(super) fn epochs_before(&self, end: i64) -> PendingEpochs {
-        let epochs = self.leader_epochs();
-        let entries = epochs.entries().iter().take_while(|entry| entry.start_offset < end);
         PendingEpochs {
             file: Arc::clone(&self.epochs_file),
-            entries: entries.copied().collect(),
+            entries: self.leader_epochs().durable_entries(self.log_start_offset()..end).to_vec(),
             flush: self.flush_state.started.fetch_add(1, Ordering::Relaxed),
         }
     }

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::Log;
+use super::flush::PendingEpochs;
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
@@ -45,12 +46,16 @@ pub(crate) struct DetachedSegment {
     /// Where the start marker still is.
     start_marker: Option<i64>,
     next_base_offset: i64,
+    /// The leader epochs, if no flush has written those of this segment.
+    epochs: Option<PendingEpochs>,
 }
 
 impl DetachedSegment {
     /// Deletes the files. That takes long for large ones, and needs no lock on the log.
     pub(crate) fn remove_files(self) -> Result<()> {
-        let Self { fs, dir, base_offset, start_marker, next_base_offset } = self;
+        let Self { fs, dir, base_offset, start_marker, next_base_offset, epochs } = self;
+        // Write the epochs while the batches exist, because recovery cannot find them anywhere else afterwards.
+        epochs.iter().try_for_each(PendingEpochs::write)?;
         // Move the marker durably first, because otherwise the deletion would look like a loss after a crash.
         move_start_marker(&*fs, &dir, start_marker, next_base_offset)?;
         fs.sync_dir(&dir).at(&dir)?;
@@ -137,12 +142,14 @@ impl Log {
         for segment in old.iter().rev() {
             remove_files(&*self.fs, &self.dir, segment.base_offset(), "")?;
         }
+        // Empty the file too. After a crash, its last epoch would otherwise count as that of the records before `offset`.
+        self.shared.leader_epochs.write().clear();
+        self.epochs_before(offset).write()?;
         let segment = Arc::new(LogSegment::open(&*self.fs, &self.dir, offset, now_ms)?);
         segment.activate()?;
         self.shared.set_segments(vec![Arc::clone(&segment)]);
         self.active = segment;
         self.shared.log_start_offset.store(offset, Ordering::Release);
-        self.shared.leader_epochs.write().clear();
         for snapshot in self.snapshot_offsets()? {
             remove_snapshot(&*self.fs, &self.dir, snapshot)?;
         }
@@ -222,12 +229,14 @@ impl Log {
         }
         let kept = self.shared.segments().iter().skip(1).cloned().collect::<Vec<_>>();
         let start = kept.first().map_or(0, |first| first.base_offset());
+        let epochs =
+            (self.flush_state.recovery_point < start).then(|| self.epochs_before(self.log_end_offset()));
         self.shared.log_start_offset.fetch_max(start, Ordering::AcqRel);
         self.shared.set_segments(kept);
         self.shared.leader_epochs.write().truncate_from_start(self.log_start_offset());
         let (fs, dir) = (Arc::clone(&self.fs), self.dir.clone());
         let (base_offset, start_marker) = (oldest.base_offset(), self.start_marker.replace(start));
-        Ok(Some(DetachedSegment { fs, dir, base_offset, start_marker, next_base_offset: start }))
+        Ok(Some(DetachedSegment { fs, dir, base_offset, start_marker, next_base_offset: start, epochs }))
     }
 
     /// Whether the oldest segment can be deleted.

@@ -148,11 +148,7 @@ impl Log {
             // All records before the checkpointed start were deleted, so restart there.
             return self.truncate_fully_and_start_at(self.log_start_offset(), now_ms);
         }
-        {
-            let mut epochs = self.shared.leader_epochs.write();
-            epochs.truncate_from_end(self.log_end_offset());
-            epochs.truncate_from_start(self.log_start_offset());
-        }
+        self.shared.leader_epochs.write().restrict_to(self.log_start_offset()..self.log_end_offset());
         let recovered_from = recovered.first().map_or(i64::MAX, |segment| segment.base_offset());
         self.rebuild_producer_state(snapshots, high_watermark.min(recovered_from), damaged_from)?;
         // A log that was closed properly is on disk already. A new log syncs its directories with its first batch.

@@ -93,3 +93,52 @@ fn epochs_of_a_lost_file_are_read_from_the_log() {
     let options = LogOptions { clean_shutdown: true, ..LogOptions::default() };
     assert_eq!(epochs(&open(&fs, options)), [(0, 0), (1, 1), (2, 2)]);
 }
+
+#[test]
+fn emptied_log_keeps_the_epoch_of_its_last_record() {
+    // Each bit says whether the log is flushed at one point: after its first record, after its last one, and after their deletion.
+    for flushes in 0..8 {
+        for fsync in [FsyncPolicy::Os, FsyncPolicy::EveryBatch] {
+            let (faulty, fs) = faulty();
+            let options = || LogOptions { fsync, ..LogOptions::default() };
+            let flush_at = |point: u8, log: &mut Log| {
+                if flushes & (1 << point) != 0 {
+                    log.flush(i64::MAX).unwrap();
+                }
+            };
+            let mut log = open(&fs, options());
+            // A log whose directory was never synced disappears with the power.
+            log.truncate_fully_and_start_at(0, NOW).unwrap();
+            append_in(&mut log, 1);
+            flush_at(0, &mut log);
+            append_in(&mut log, 3);
+            flush_at(1, &mut log);
+            assert_eq!(log.delete_old_segments(i64::MAX, 2).unwrap(), 1);
+            flush_at(2, &mut log);
+            drop(log);
+
+            faulty.restart(CrashPlan::DropUnsynced).unwrap();
+            let mut log = open(&fs, options());
+            assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 2));
+            assert_eq!(epochs(&log), [(3, 2)], "after the power cut, with {fsync:?} and {flushes:03b}");
+            log.close().unwrap();
+            drop(log);
+
+            let log = open(&fs, LogOptions { clean_shutdown: true, ..options() });
+            assert_eq!(epochs(&log), [(3, 2)], "after the shutdown, with {fsync:?} and {flushes:03b}");
+        }
+    }
+}
+
+#[test]
+fn log_that_restarts_at_a_later_offset_has_no_epoch_after_a_power_cut() {
+    let (faulty, fs) = faulty();
+    let mut log = open(&fs, LogOptions::default());
+    append_in(&mut log, 1);
+    log.flush(i64::MAX).unwrap();
+    log.truncate_fully_and_start_at(7, NOW).unwrap();
+    drop(log);
+    faulty.restart(CrashPlan::DropUnsynced).unwrap();
+    let log = open(&fs, LogOptions::default());
+    assert_eq!((log.log_end_offset(), epochs(&log)), (7, Vec::new()));
+}
