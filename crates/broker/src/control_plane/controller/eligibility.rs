@@ -194,8 +194,23 @@ fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
     let (end, last_epoch) = (base.end_offset, epoch_before(base, base.end_offset));
     // A follower that fetched compacted records may have other start offsets for their epochs.
     let has_committed_more = log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;
-    let has_same_end = last_epoch.is_none() || epoch_before(log, end) == last_epoch;
+    let has_same_end = match last_epoch {
+        Some(_) => epoch_before(log, end) == last_epoch,
+        None => continues_emptied(log, base),
+    };
     log.end_offset >= end && (has_same_end || has_committed_more || log.start_offset >= end)
+}
+
+/// Whether `log` belongs to the same history as a log without records. That is assumed if the latter has no epoch.
+///
+/// The one epoch of a log that retention has emptied is that of its last record, or one that began at its end. For example, a log was
+/// emptied at offset 2 in epoch 5. Another one continues it if its record 1 has epoch 5 or less, and its record 2 has epoch 5 or more. If
+/// all its records have epoch 1, they come from a deposed leader, however many they are.
+fn continues_emptied(log: &LeaderlessLog, emptied: &LeaderlessLog) -> bool {
+    let end = emptied.end_offset;
+    let Some(known) = emptied.epochs.first().map(|entry| entry.epoch) else { return true };
+    let around_end = epoch_before(log, end)..=epoch_before(log, end + 1);
+    log.high_watermark >= end || around_end.contains(&Some(known))
 }
 
 /// The leader epoch of the last record before `offset`.
@@ -238,6 +253,18 @@ mod tests {
             ("emptied, and the other log has replaced records", log("00000"), emptied.clone(), &[1, 2], 2),
             ("emptied in a later epoch", log("000000"), emptied_in(b'1'), &[1, 2], 2),
             ("emptied in the same epoch", log("000000"), emptied_in(b'0'), &[1, 2], 1),
+            ("emptied, and the other log is of a deposed leader", log("000000"), emptied_in(b'1'), &[2], 2),
+            (
+                "emptied, and the other log diverges in a later epoch",
+                log("011111"),
+                emptied_in(b'0'),
+                &[2],
+                2,
+            ),
+            ("emptied, and the other log continues its epoch", log("011111"), emptied_in(b'1'), &[2], 1),
+            ("emptied, and the other log has a next epoch", log("000002"), emptied_in(b'0'), &[2], 1),
+            ("emptied in an epoch that has no records", log("000002"), emptied_in(b'1'), &[2], 1),
+            ("emptied in an unknown epoch", log("000000"), emptied.clone(), &[2], 1),
             ("gap", with_gap.clone(), log("000"), &[1], 2),
             ("gap, but the other log is far behind", with_gap, log("00"), &[1], 1),
             ("gap where the other log ends", damaged(2, "0000"), log("00"), &[1], 1),
