@@ -79,7 +79,8 @@ impl Log {
         if offset >= self.log_end_offset() {
             // Remove an epoch in which this broker was the leader but appended nothing, because the next leader does not know it.
             self.shared.leader_epochs.write().truncate_from_end(self.log_end_offset());
-            return Ok(());
+            let result = self.write_epochs_if_empty();
+            return self.poison_on_error(result);
         }
         let segments = self.shared.segments();
         if segments.first().is_none_or(|first| offset <= first.base_offset()) {
@@ -88,6 +89,16 @@ impl Log {
         let result =
             self.truncate_segments(&segments, offset).and_then(|()| self.remove_trailing_gap(now_ms));
         self.poison_on_error(result)
+    }
+
+    /// Writes the leader epochs if a truncation has left no record.
+    ///
+    /// Recovery corrects the file by the batches that it reads, but must trust the entry of an empty log. Suppose that this entry says
+    /// epoch 5, and that the next leader continues with records of epoch 4. If a power cut destroys the copies of those records, the log
+    /// would return empty and in epoch 5, and win an election against the replicas that still have them.
+    fn write_epochs_if_empty(&self) -> Result<()> {
+        let end = self.log_end_offset();
+        if self.log_start_offset() == end { self.epochs_before(end).write() } else { Ok(()) }
     }
 
     /// Makes the log end with its last batch, or at its start offset if it has none (behaviour log_38).
@@ -142,7 +153,7 @@ impl Log {
         for segment in old.iter().rev() {
             remove_files(&*self.fs, &self.dir, segment.base_offset(), "")?;
         }
-        // Empty the file too. After a crash, its last epoch would otherwise count as that of the records before `offset`.
+        // Empty the file before the new segment exists. After a crash, its last epoch would count as that of the records before `offset`.
         self.shared.leader_epochs.write().clear();
         self.epochs_before(offset).write()?;
         let segment = Arc::new(LogSegment::open(&*self.fs, &self.dir, offset, now_ms)?);
@@ -166,6 +177,7 @@ impl Log {
             self.shared.log_end_offset.store(end, Ordering::Release);
         }
         self.shared.log_start_offset.fetch_min(end, Ordering::AcqRel);
+        self.write_epochs_if_empty()?;
         self.flush_state.recovery_point = self.flush_state.recovery_point.min(end);
         self.compaction_state.first_dirty_offset = self.compaction_state.first_dirty_offset.min(end);
         let unreplicated = self.shared.unstable.first_unreplicated_marker().unwrap_or(end);

@@ -21,7 +21,7 @@ use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, partition_metadata, 
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
-use crate::leader_epoch::{LeaderEpochCheckpointFile, LeaderEpochFileCache};
+use crate::leader_epoch::{EpochEntry, LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::producer_state::{ProducerStateManager, SNAPSHOT_SUFFIX, read_snapshot};
 use crate::segment::{
     HAS_ABORTS_SUFFIX, INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file,
@@ -457,7 +457,9 @@ fn open_segments(
     // Without its leader epochs, a follower cannot find where its log differs from the leader's. If they are missing, rebuild them from the
     // batches.
     let is_all_deleted = options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
-    let lacks_epochs = epochs.entries().is_empty() && !is_all_deleted;
+    // The entry of an emptied log does not cover the deleted records that have returned because their log start offset was lost.
+    let is_after_records = |first: &EpochEntry| (1..=first.start_offset).contains(&options.recovery_point);
+    let lacks_epochs = epochs.entries().first().is_none_or(is_after_records) && !is_all_deleted;
     let mut bases = files.segments.clone().into_iter().peekable();
     while let Some(base) = bases.next() {
         let segment = Arc::new(LogSegment::open(&**fs, dir, base, now_ms)?);

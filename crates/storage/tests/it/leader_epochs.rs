@@ -142,3 +142,39 @@ fn log_that_restarts_at_a_later_offset_has_no_epoch_after_a_power_cut() {
     let log = open(&fs, LogOptions::default());
     assert_eq!((log.log_end_offset(), epochs(&log)), (7, Vec::new()));
 }
+
+#[test]
+fn truncated_epoch_of_an_empty_log_does_not_return_after_a_power_cut() {
+    for has_record in [false, true] {
+        let (faulty, fs) = faulty();
+        let mut log = open(&fs, LogOptions::default());
+        (0..2).for_each(|_| append_in(&mut log, 4));
+        log.assign_leader_epoch(5);
+        if has_record {
+            append_in(&mut log, 5);
+        }
+        log.delete_records(2, 2).unwrap();
+        log.flush(i64::MAX).unwrap();
+        log.truncate_to(2, NOW).unwrap();
+        drop(log);
+        faulty.restart(CrashPlan::DropUnsynced).unwrap();
+        let log = open(&fs, LogOptions { log_start_offset: 2, recovery_point: 2, ..LogOptions::default() });
+        assert_eq!(log.log_end_offset(), 2);
+        assert_ne!(log.leader_epochs().latest_epoch(), Some(5), "with a record: {has_record}");
+    }
+}
+
+#[test]
+fn deleted_records_that_return_after_a_crash_have_their_epochs() {
+    let fs = disk();
+    let mut config = LogConfig::default();
+    config.segment_bytes = 100;
+    let mut log = open(&fs, options(config));
+    (0..3).for_each(|epoch| append_in(&mut log, epoch));
+    assert_eq!(log.segment_base_offsets(), [0, 1, 2]);
+    log.delete_records(3, 3).unwrap();
+    log.flush(i64::MAX).unwrap();
+    drop(log);
+    let log = open(&fs, LogOptions { recovery_point: 3, ..LogOptions::default() });
+    assert_eq!(epochs(&log), [(0, 0), (1, 1), (2, 2)]);
+}
