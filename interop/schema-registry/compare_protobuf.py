@@ -84,6 +84,12 @@ def new_scalar(random, field):
     return random.choice(others.get(field.type, [*FLOATS, math.ldexp(random.random(), random.randint(-150, 127))]))
 
 
+def has_values(descriptor, outer=()):
+    """A message that requires itself, directly or through another, is a valid type without a finite value."""
+    required = [field.message_type for field in descriptor.fields if field.is_required and field.message_type]
+    return descriptor not in outer and all(has_values(inner, (*outer, descriptor)) for inner in required)
+
+
 def fill(random, message, depth):
     descriptor, pool = message.DESCRIPTOR, message.DESCRIPTOR.file.pool
     message.SetInParent()
@@ -151,6 +157,9 @@ def check_schema(run):
     schema, other_schema = render(is_proto3, fields[:6]), render(is_proto3, [fields[6].replace("required", "optional"), *fields[1:6]])
     other_type, message_type = compile_schema(run, other_schema), compile_schema(run, schema)
     if not other_type or not message_type:
+        return
+    if not all(map(has_values, message_type.DESCRIPTOR.file.message_types_by_name.values())):
+        run.counts["schema", "has no finite value"] += 1
         return
 
     def value_of(response):
