@@ -1,7 +1,10 @@
 //! Compares the heap of a process with the limits in docs/consume.md.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
+use milena::{ConsumerRecord, Result};
 use tokio::time::sleep;
 
 use super::program::Program;
@@ -32,10 +35,39 @@ pub(super) async fn watch(program: Arc<Program>) {
         let response = fetch_max + largest_batch;
         let limit =
             BASE + program.sim.hosts.len() * (PER_BROKER + RESPONSES * response) + partitions * 2 * response;
+        // The program collects all records of a poll before it handles the first, and so decompresses all its batches at once. A response
+        // of 7 kB can become 4 MB that way. What exceeds the responses themselves is the program's memory, and not the client's.
+        let collected = program.collected_bytes.load(Ordering::Relaxed);
+        let expanded = collected.saturating_sub(program.sim.hosts.len() * response);
         let held = process::held_bytes();
-        if held > limit {
+        if held > limit + expanded {
             return program.report(&format!("too much memory: {held} bytes, with a limit of {limit}"));
         }
+        if held > limit {
+            program
+                .sim
+                .visit("a program exceeded the limit for memory by the records that it had decompressed");
+        }
+    }
+}
+
+/// Counts the values of a poll as collected, until it is dropped.
+pub(super) struct CollectedPoll<'a> {
+    program: &'a Program,
+    bytes: usize,
+}
+
+impl<'a> CollectedPoll<'a> {
+    pub(super) fn new(program: &'a Program, records: &[Result<ConsumerRecord>]) -> Self {
+        let bytes = records.iter().flatten().filter_map(|record| record.value.as_ref()).map(Bytes::len).sum();
+        program.collected_bytes.fetch_add(bytes, Ordering::Relaxed);
+        Self { program, bytes }
+    }
+}
+
+impl Drop for CollectedPoll<'_> {
+    fn drop(&mut self) {
+        self.program.collected_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 

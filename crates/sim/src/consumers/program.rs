@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use milena::consumer::StartAt;
@@ -57,6 +58,8 @@ pub(super) struct Program {
     pub(super) listener: Mutex<ListenerStatus>,
     /// Notified when a rebalance callback has failed.
     pub(super) callback_failures: Notify,
+    /// The bytes of the values that the program has collected from its current polls.
+    pub(super) collected_bytes: AtomicUsize,
     rng: Mutex<SimRng>,
 }
 
@@ -95,6 +98,7 @@ impl Program {
             pending_faults,
             listener,
             callback_failures: Notify::new(),
+            collected_bytes: AtomicUsize::new(0),
             rng,
         })
     }

@@ -139,6 +139,7 @@ impl Reading {
                 }
             };
             let Some(polled) = polled else { return LoopEnd::NoMoreRecords };
+            let _collected = memory::CollectedPoll::new(program, &polled);
             let polled: Vec<_> =
                 polled.into_iter().map(|record| record.map(|record| program.receive(record))).collect();
             let mut last = None;
