@@ -92,7 +92,7 @@ pub const PARTITIONS: Section = Section {
 pub const PRODUCTION: Section = Section {
     name: "production",
     title: "Produce to three brokers",
-    text: "This case resembles production: three brokers, 6 partitions with three replicas, acks=all and idempotence. Each record has one of a million
+    text: "This case resembles production: three brokers, 48 partitions with three replicas, acks=all and idempotence. Each record has one of a million
 keys and a JSON value of 100 B, and batches are compressed with lz4. Each client first makes an unmeasured run to warm the brokers up. The
 brokers' CPU time is the sum of all three. Some peers are missing because our programs for them cannot set keys.",
     run: production,
@@ -213,8 +213,8 @@ fn production(bench: &mut Bench) -> Result<()> {
     let records = bench.scaled(15_000_000);
     let run = |records: u64, one: &Contestant| {
         let records = if one.client == Java { records / 5 } else { records };
-        let workload =
-            Workload::new(records).producer(&["--keys", "1000000", "--codec", "lz4", "--values", &values]);
+        let arguments = ["--keys", "1000000", "--codec", "lz4", "--values", &values];
+        let workload = Workload { partitions: 48, ..Workload::new(records) }.producer(&arguments);
         workload.produce(&cluster.topic(workload.partitions)?, one)
     };
     let contestants =
