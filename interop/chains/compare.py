@@ -174,8 +174,17 @@ def check_folder(run):
             file.unlink()
     openssl = subprocess.run(["openssl", "verify", "-no-CAfile", "-no-CAstore", "-CApath", "folder", "chain.pem"], capture_output=True)
     files = sorted(file.name for file in Path("folder").iterdir() if file.is_file() and file.read_text() == root)
-    listed = openssl.returncode and any(name.startswith(WRONG_HASH) for name in files) and "even if the hash is not that of its subject"
-    run.count((run.milena("folder"), ("refused" if openssl.returncode else "ok", "")), f"the CA is in {files}", listed)
+    results = run.milena("folder"), ("refused" if openssl.returncode else "ok", "")
+    run.count(results, f"the CA is in {files}", folder_difference(files, is_trusted_by_openssl=not openssl.returncode))
+
+
+def folder_difference(files, is_trusted_by_openssl):
+    """Returns the book's words if Milena is known to disagree with OpenSSL about a CA that is in these files."""
+    if not is_trusted_by_openssl:
+        return any(name.startswith(WRONG_HASH) for name in files) and "even if the hash is not that of its subject"
+    broken_links = [file for file in Path("folder").glob("*.[0-9]") if not file.exists()]
+    successors = [f"{link.stem}.{int(link.suffix[1:]) + 1}" for link in broken_links]
+    return any(name in successors for name in files) and "If that file is a broken link, it does not go on"
 
 
 def main():
