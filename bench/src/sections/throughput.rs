@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 
 use super::Section;
 use crate::bench::Bench;
@@ -209,10 +209,10 @@ fn both(
 
 fn production(bench: &mut Bench) -> Result<()> {
     let (cluster, values) = (kafka(bench, 3)?, write_values(bench)?);
-    // Enough for at least five seconds at three million records a second.
-    let records = bench.scaled(15_000_000);
+    // A run must end within its timeout also on two slow cores, where a peer may send less than 100,000 records a second.
+    let records = bench.scaled(3_000_000);
     let run = |records: u64, one: &Contestant| {
-        let records = if one.client == Java { records / 5 } else { records };
+        let records = if one.client == Java { records / 3 } else { records };
         let arguments = ["--keys", "1000000", "--codec", "lz4", "--values", &values];
         let workload = Workload { partitions: 48, ..Workload::new(records) }.producer(&arguments);
         workload.produce(&cluster.topic(workload.partitions)?, one)
@@ -220,7 +220,7 @@ fn production(bench: &mut Bench) -> Result<()> {
     let contestants =
         vec![Contestant::new(Milena, 5), Contestant::new(FranzGo, 5), Contestant::new(Java, ROUNDS)];
     for one in &contestants {
-        run(records / 3, one)?;
+        run(records / 3, one).with_context(|| format!("the warm-up of {}", one.name))?;
     }
     bench.in_turns(KEYS_AND_LZ4, contestants, |one| run(records, one));
     Ok(())
