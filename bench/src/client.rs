@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result};
 use crate::WORKSPACE;
 use crate::program::{Program, Running, programs_folder};
 
-const BUILD_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// The builds run at the same time, and together they need about half an hour on two slow cores.
+const BUILD_TIMEOUT: Duration = Duration::from_secs(7_200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Client {
