@@ -41,7 +41,7 @@ public class Jv {
                 sick.add(Integer.parseInt(s));
         Properties c = connection(a);
         // At full speed, the default of 16 KiB would limit the client. With many partitions, large batches would not fit the buffer.
-        if (rate == 0 && parts == 0 && !List.of(a).contains("--defaults"))
+        if (rate == 0 && parts == 0 && keys == 0 && !List.of(a).contains("--defaults"))
             c.put("batch.size", 256 << 10);
         String batchBytes = arg(a, "batch-bytes", "");
         if (!batchBytes.isEmpty())

@@ -93,8 +93,8 @@ pub const PRODUCTION: Section = Section {
     name: "production",
     title: "Produce to three brokers",
     text: "This case resembles production: three brokers, 48 partitions with three replicas, acks=all and idempotence. Each record has one of a million
-keys and a JSON value of 100 B, and batches are compressed with lz4. Each client first makes an unmeasured run to warm the brokers up. The
-brokers' CPU time is the sum of all three. Some peers are missing because our programs for them cannot set keys.",
+keys and a JSON value of 100 B, and batches are compressed with lz4. Milena and franz-go first make an unmeasured run to warm the brokers up.
+Java has its default batch size. Some peers are missing because our programs for them cannot set keys.",
     run: production,
     ..PRODUCE
 };
@@ -219,8 +219,8 @@ fn production(bench: &mut Bench) -> Result<()> {
     };
     let contestants =
         vec![Contestant::new(Milena, 5), Contestant::new(FranzGo, 5), Contestant::new(Java, ROUNDS)];
-    for one in &contestants {
-        run(records / 3, one).with_context(|| format!("the warm-up of {}", one.name))?;
+    for one in contestants.iter().filter(|one| Client::FASTEST.contains(&one.client)) {
+        run(records / 2, one).with_context(|| format!("the warm-up of {}", one.name))?;
     }
     bench.in_turns(KEYS_AND_LZ4, contestants, |one| run(records, one));
     Ok(())
