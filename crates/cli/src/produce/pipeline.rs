@@ -335,7 +335,7 @@ impl<'a> Pipeline<'a> {
             interrupted = true;
             self.drain(producer, stop.asked(2), Some(FLUSH_LIMIT)).await;
         }
-        // With acks=0, a record has its result when the socket has taken it, and only `close` waits until it is safe to close that socket.
+        // With acks=0, a record with a result can still be in the socket, and only `close` waits for a broker that responds to it.
         let timeout = match (self.outstanding.is_empty(), interrupted) {
             (false, _) => Duration::ZERO,
             (true, true) => FLUSH_LIMIT,

@@ -74,7 +74,7 @@ pub(super) struct InFlightRequest {
     pub(super) timeout: Duration,
     /// How long the broker may intentionally delay the response (such as fetch.max.wait.ms).
     pub(super) may_wait: Duration,
-    /// Whether the broker sends a response. Without one, the request is complete when it is written (acks=0).
+    /// Whether the broker sends a response. [`InFlightRequests`] explains when a request without one (acks=0) is complete.
     pub(super) expects_response: bool,
     /// Whether the broker may receive the request twice without harm.
     pub(super) may_repeat: bool,
@@ -108,13 +108,19 @@ pub(super) enum Purpose {
 
 /// The requests in flight, at most max.in.flight.requests.per.connection.
 ///
-/// Responses arrive in the order of the requests that expect one. Write notifications arrive in the order of the other requests. So a
-/// produce request with acks=0 is complete when it is written, even if an earlier request still waits for its response.
+/// Responses arrive in the order of the requests that expect one. Write notifications arrive in the order of the other requests.
+///
+/// A produce request with acks=0 is complete when it is written and all earlier requests have ended (behaviour unhealthy_71). Suppose that
+/// a metadata request and then 200 kB of batches wait in the socket of a slow link. If those batches counted as delivered, `flush` would
+/// return, and the program could exit. The kernel goes on sending, but answers the metadata response with a reset, which destroys the
+/// batches. A request behind the batches does no such harm, because the broker has read them before it responds.
 #[derive(Debug, Default)]
 pub(super) struct InFlightRequests {
     queue: VecDeque<InFlightRequest>,
-    /// The correlation ids of the first and the last acks=0 request on this connection. Such a request counts as complete once it is written,
-    /// but may not have reached the broker yet.
+    /// How many of the acks=0 requests in `queue` the socket has taken. They are the oldest of those requests.
+    written_count: usize,
+    /// The correlation ids of the first and the last acks=0 request on this connection. Even when such a request is complete, it may not
+    /// have reached the broker yet.
     unconfirmed_writes: Option<(i32, i32)>,
     /// The correlation id of the last response that was [discarded](Self::discard_if_unexpected).
     last_discarded: Option<i32>,
@@ -172,12 +178,21 @@ impl InFlightRequests {
 
     /// Removes the request that the next response belongs to.
     pub(super) fn take_answered(&mut self) -> Option<InFlightRequest> {
-        self.take_first(|request| request.expects_response)
+        self.queue.remove(self.queue.iter().position(|request| request.expects_response)?)
     }
 
-    /// Removes the request that the next write notification belongs to.
+    /// Notes that the socket has taken the next acks=0 request.
+    pub(super) fn note_written(&mut self) {
+        self.written_count += 1;
+    }
+
+    /// Removes the oldest request if it is an acks=0 request that the socket has taken.
     pub(super) fn take_written(&mut self) -> Option<InFlightRequest> {
-        self.take_first(|request| !request.expects_response)
+        if self.written_count == 0 || self.oldest()?.expects_response {
+            return None;
+        }
+        self.written_count -= 1;
+        self.queue.pop_front()
     }
 
     /// All requests, oldest first.
@@ -204,10 +219,6 @@ impl InFlightRequests {
     pub(super) fn may_lose_writes(&self) -> bool {
         let Some((_, last)) = self.unconfirmed_writes else { return false };
         !self.queue.is_empty() || self.last_discarded.is_some_and(|id| id != last)
-    }
-
-    fn take_first(&mut self, is_it: impl Fn(&InFlightRequest) -> bool) -> Option<InFlightRequest> {
-        self.queue.remove(self.queue.iter().position(is_it)?)
     }
 }
 
@@ -237,6 +248,7 @@ mod tests {
         let mut requests = InFlightRequests::default();
         for correlation_id in [1, 2] {
             requests.push(InFlightRequest { correlation_id, ..request(ApiKey::Produce, false) });
+            requests.note_written();
             requests.take_written();
         }
         assert!(!requests.may_lose_writes());
@@ -266,7 +278,9 @@ mod tests {
         in_flight.push(request(ApiKey::Metadata, true));
         assert!(in_flight.are_repeatable());
         in_flight.push(request(ApiKey::Produce, false));
-        assert!(in_flight.take_written().is_some());
+        in_flight.note_written();
+        assert!(in_flight.take_answered().is_some() && in_flight.take_written().is_some());
+        in_flight.push(request(ApiKey::Metadata, true));
         assert!(!in_flight.are_repeatable());
     }
 }

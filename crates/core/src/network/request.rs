@@ -105,7 +105,8 @@ pub struct ClientRequest {
     /// How long the broker may intentionally delay the response, as in Fetch and JoinGroup. Only a longer silence counts as
     /// unresponsive. Included in `timeout`.
     pub may_wait: Duration,
-    /// Whether the broker sends a response. Without one (produce with acks=0) the request is complete when it is written.
+    /// Whether the broker sends a response. Without one (produce with acks=0) the request is complete when it is written, and
+    /// the earlier requests on its connection have ended.
     pub expects_response: bool,
     /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
     /// timeout, because the broker's name now resolves to a different address.
@@ -132,7 +133,8 @@ impl ClientRequest {
 
 /// The result of a request (Kafka: `ClientResponse`). Every accepted request gets exactly one.
 ///
-/// The results of a connection come in the order of the requests. But a request without a response is complete when it is written.
+/// The results of a connection come in the order of the requests. But requests without a response that have waited for an
+/// earlier response get their results just before it.
 #[derive(Debug)]
 pub struct ClientResponse {
     /// The request.

@@ -607,22 +607,43 @@ fn request_without_a_response_completes_when_written() {
     assert_eq!(harness.engine.network.in_flight(1), 0);
 }
 
-/// A write notification belongs to the oldest request without a response, even if other requests are before it.
+/// Tries all sequences of five requests with and without a response. The first response is late, or never comes. Only a request that
+/// the socket has not taken may fail, because the producer would send it again.
 #[test]
-fn acks_0_completions_do_not_wait_for_other_responses() {
-    let mut harness = Bare::connected(1, &config(1));
-    harness.peer.script(ApiKey::Metadata, |_, _| Reply::After(secs(1), Box::new(Reply::AsUsual)));
-    harness.peer.script(ApiKey::ListGroups, |_, _| Reply::Nothing);
-    let sent_at = harness.now;
-    let answered = harness.engine.send(1, MetadataRequest::default(), secs(30), sent_at);
-    let written = [0, 1].map(|_| harness.engine.send_unanswered(1, ListGroupsRequest::default(), sent_at));
-    harness.run_until(ms(1), |h| h.engine.completions.len() == 2);
-    harness.run_until(secs(2), |h| h.engine.completions.len() == 3);
-    assert_eq!(harness.now, sent_at + secs(1) + ms(1));
-    let completions = &harness.engine.completions;
-    assert_eq!(completions.iter().map(|c| c.token).collect::<Vec<_>>(), [written[0], written[1], answered]);
-    assert!(completions.iter().all(|completion| completion.result.is_ok()), "{completions:?}");
-    assert_eq!(harness.engine.network.in_flight(1), 0);
+fn unhealthy_71_acks_0_request_succeeds_when_the_requests_before_it_have_ended() {
+    for pattern in 0..32_u32 {
+        for reply in [Reply::AsUsual, Reply::Disconnect, Reply::Nothing] {
+            let mut harness = Bare::connected(1, &config(1));
+            let refuses_later_writes = matches!(reply, Reply::Disconnect);
+            let mut late = Some(Reply::After(secs(1), Box::new(reply)));
+            harness.peer.script(ApiKey::Metadata, move |_, _| late.take().unwrap_or(Reply::Nothing));
+            harness.peer.script(ApiKey::ListGroups, |_, _| Reply::Nothing);
+            let mut written = Vec::new();
+            for place in 0..5 {
+                if pattern & (1 << place) == 0 {
+                    written.push(harness.engine.send_unanswered(
+                        1,
+                        ListGroupsRequest::default(),
+                        harness.now,
+                    ));
+                } else {
+                    harness.engine.send(1, MetadataRequest::default(), secs(30), harness.now);
+                }
+            }
+
+            harness.advance(ms(900));
+            let before_first_response = pattern.trailing_zeros().min(5) as usize;
+            assert_eq!(harness.engine.completions.len(), before_first_response, "{pattern:05b}");
+
+            if refuses_later_writes {
+                written.truncate(before_first_response);
+            }
+            harness.run_until(secs(40), |h| h.engine.completions.len() == 5);
+            let completions = harness.engine.completions.iter();
+            let succeeded = completions.filter(|c| written.contains(&c.token) && c.result.is_ok());
+            assert_eq!(succeeded.map(|c| c.token).collect::<Vec<_>>(), written, "{pattern:05b}");
+        }
+    }
 }
 
 #[test]

@@ -658,12 +658,31 @@ fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
             Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
         test.harness.advance(secs(1));
         test.harness.peer.script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
-        test.shared.metadata().request_update(RefreshReason::Requested);
-        let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
+        let sent = test.send_now(0, "a");
         assert!(test.outcome(sent).is_ok());
+        test.shared.metadata().request_update(RefreshReason::Requested);
+        test.harness.poll();
+        let asked_at = test.harness.now;
         test.shared.begin_close(asked_at + secs(60));
         test.harness.run_until(delay + secs(1), |harness| harness.engine.is_closed());
         assert!(test.harness.now - asked_at >= delay);
+    }
+}
+
+/// A program may exit as soon as its records have a result, so no response may then be on its way to the socket.
+#[test]
+fn unhealthy_71_record_with_acks_0_awaits_an_earlier_response_and_is_written_once() {
+    for delay in [ms(100), secs(8)] {
+        let mut test =
+            Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+        test.harness.advance(secs(1));
+        test.harness.peer.script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
+        test.shared.metadata().request_update(RefreshReason::Requested);
+        let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
+        assert!(test.outcome(sent).is_ok());
+        assert!((delay..delay + ms(50)).contains(&(test.harness.now - asked_at)));
+        test.harness.advance(secs(60));
+        assert_eq!(test.values(0).iter().filter(|value| *value == "a").count(), 1);
     }
 }
 

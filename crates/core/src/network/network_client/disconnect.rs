@@ -42,7 +42,7 @@ impl NetworkClient {
 
     /// Whether closing the client now could lose batches that were sent with acks=0 (behaviour unhealthy_69).
     ///
-    /// Such batches count as delivered when the socket has taken them. If a response to another request then arrives at the closed socket,
+    /// Such batches can still be in the socket when they count as delivered. If a response then arrives at the closed socket,
     /// TCP resets the connection, and the broker loses what it has not read yet.
     ///
     /// That includes a broker that counts as unresponsive. On a slow link, a metadata request waits behind our own batches for seconds, so
@@ -249,6 +249,9 @@ impl NetworkClient {
                 RequestFailure::Disconnected { node_address, reason: Arc::clone(&reason) }
             };
             self.output.complete_request(node, &request, Err(failure));
+            // The acks=0 requests that were written behind this one do not fail. The broker may have read them, so a retry could duplicate
+            // their records, whereas acks=0 accepts the loss of what was in a broken connection.
+            self.output.complete_written_requests(node, &mut requests);
         }
     }
 }

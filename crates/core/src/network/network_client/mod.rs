@@ -21,8 +21,8 @@
 //!
 //! * Each request that `send` accepts gets exactly one result. It is never sent a second time, because only its owner knows whether that
 //!   is safe.
-//! * When a connection ends, all its requests in flight fail in the order in which they were sent. Later events of its socket are ignored,
-//!   so a late response cannot contradict such a failure.
+//! * When a connection ends, all its requests in flight fail in the order in which they were sent, except for acks=0 requests that were
+//!   written. Later events of its socket are ignored, so a late response cannot contradict such a failure.
 //! * A connection that has ended stays closed until the node is needed again, and after a failure also for the reconnect backoff.
 //! * An unresponsive broker is only marked and reported. The mark alone fails no request.
 

@@ -2,9 +2,11 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use super::state_change::NodeStateChange;
 use crate::engine::Command;
-use crate::network::channel::{InFlightRequest, Purpose};
+use crate::network::channel::{InFlightRequest, InFlightRequests, Purpose};
 use crate::network::{ClientResponse, NodeLane, RequestFailure, RequestToken, Response};
 
 /// The queues through which the `NetworkClient` affects the rest of the client. It never calls back.
@@ -45,6 +47,14 @@ impl NetworkOutput {
         if let Purpose::Client(token) = request.purpose {
             let InFlightRequest { api, sent_at, .. } = *request;
             self.completed.push_back(ClientResponse { token, node, api, sent_at, result });
+        }
+    }
+
+    /// Removes the acks=0 requests that are complete, and adds an empty response for each.
+    pub(super) fn complete_written_requests(&mut self, node: NodeLane, requests: &mut InFlightRequests) {
+        while let Some(request) = requests.take_written() {
+            let response = Response { version: request.version, body: Bytes::new(), elements_max: 0 };
+            self.complete_request(node, &request, Ok(response));
         }
     }
 

@@ -4,7 +4,7 @@
 //!
 //! * It cannot be encoded in a version that the broker supports. It then fails at once, and is never in flight.
 //! * Its response arrives. A broker responds in the order of the requests, so the correlation id is only checked, and never searched for.
-//! * It expects no response (acks=0), and the socket has taken it.
+//! * It expects no response (acks=0), the socket has taken it, and all earlier requests have ended.
 //! * Its connection ends, and `disconnect` fails it.
 //!
 //! In the last three cases, the request leaves those in flight in the same call that queues its result, so it cannot get a second one.
@@ -184,14 +184,13 @@ impl NetworkClient {
         }
     }
 
-    /// Completes a request that expects no response (acks=0), because the socket has taken it.
+    /// Notes that the socket has taken a request that expects no response (acks=0), and completes it unless an earlier one is in flight.
     pub(super) fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.last_used = now;
-        let Some(request) = channel.in_flight.take_written() else { return };
-        let response = response_to(&request, Bytes::new(), self.settings.max_response_size);
-        self.output.complete_request(node, &request, Ok(response));
+        channel.in_flight.note_written();
+        self.output.complete_written_requests(node, &mut channel.in_flight);
         // With acks=0 no response will show that the broker is alive, so it has to be enough that nothing is waiting any more.
         if state.in_flight() == 0 {
             self.mark_responsive(node, now);
@@ -226,6 +225,8 @@ impl NetworkClient {
         let Some(request) = channel.in_flight.take_answered() else {
             return bug!("{node:?} has lost the request of a response");
         };
+        // The results of these batches come before the response. If that names a new leader, they must not be sent to it again.
+        self.output.complete_written_requests(node, &mut channel.in_flight);
         // Repeated logins must not keep an idle connection open (behaviour security_29).
         if !request.is_handshake() {
             channel.last_used = now;
