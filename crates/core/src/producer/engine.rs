@@ -7,10 +7,11 @@ use super::partitioner::PartitionPolicy;
 use super::producer_state::ProducerState;
 use super::transaction::{MarkerWatch, TransactionHandle, TransactionManager};
 use super::unseen_failures::UnseenFailuresLog;
+use super::write_check::{WriteCheck, WriteCheckManager};
 use super::{
     Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, Undelivered, producer_metrics,
 };
-use crate::client::{ClientEngine, ClientHandle};
+use crate::client::{CallQueue, ClientEngine, ClientHandle, Pending};
 use crate::cluster::TopicInfo;
 use crate::config::ProducerConfig;
 use crate::metadata::{MetadataHandle, MetadataTopics, RefreshReport};
@@ -26,6 +27,7 @@ pub struct ProducerShared {
     accumulator: Arc<RecordAccumulator>,
     client: ClientHandle,
     transactions: Option<Arc<TransactionHandle>>,
+    write_checks: Arc<CallQueue<WriteCheck>>,
 }
 
 impl ProducerShared {
@@ -79,6 +81,12 @@ impl ProducerShared {
         self.accumulator.flush()
     }
 
+    /// Asks the brokers whether a topic exists and may be written, and lets them create it on demand. The result is an error only if they
+    /// have said no, or if the producer has ended.
+    pub fn check_writable(&self, topic: &Arc<str>) -> Pending<()> {
+        self.write_checks.submit(|slot| Some(WriteCheck::new(Arc::clone(topic), slot)))
+    }
+
     /// Returns the failed records whose error no caller has read from their `Delivery`.
     pub fn unread_failures(&self) -> Option<Undelivered> {
         self.accumulator.unseen_failures().unread()
@@ -88,6 +96,7 @@ impl ProducerShared {
     /// transaction.
     pub fn begin_close(&self, deadline: Instant) {
         self.accumulator.refuse(AppendError::Closed);
+        self.write_checks.close();
         self.client.begin_close(deadline);
         if let Some(transactions) = &self.transactions {
             transactions.abandon();
@@ -132,6 +141,9 @@ impl ProducerEngine {
             // Without transactions, no commit reports the failed records, so log them.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
         };
+        let (write_checks, new_checks) = CallQueue::new(client.signal());
+        let may_create_topics = config.client.allow_auto_create_topics.unwrap_or(true);
+        let engine = engine.with(WriteCheckManager::new(new_checks, may_create_topics));
         accumulator.set_metrics(client.metrics());
         client
             .metrics()
@@ -141,6 +153,6 @@ impl ProducerEngine {
         let engine = engine.with_metrics(MetricsRole::Producer, &config.client, seed, move |sensors| {
             producer_metrics::probe(&pool, &metadata, sensors);
         });
-        (engine, Arc::new(ProducerShared { config, accumulator, client, transactions }))
+        (engine, Arc::new(ProducerShared { config, accumulator, client, transactions, write_checks }))
     }
 }

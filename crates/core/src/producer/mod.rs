@@ -29,6 +29,7 @@ mod size_limits;
 mod topic_queues;
 mod transaction;
 mod unseen_failures;
+mod write_check;
 
 pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, QueueId, Reservation};
 pub use completion::{BatchCompletion, BatchObserver, CompletedBatch, Delivery};

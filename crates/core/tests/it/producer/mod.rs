@@ -6,6 +6,7 @@ mod full_buffer;
 mod links;
 mod metrics;
 mod results;
+mod write_check;
 
 use std::pin::Pin;
 use std::sync::Arc;
