@@ -6,6 +6,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::task::{Wake, Waker};
 
+use milena_core::cluster::TopicPartition;
+#[cfg(feature = "processor")]
+pub(crate) use milena_core::consumer::processing::WaitCause;
 #[doc(hidden)]
 pub use milena_core::error::Unavailable;
 
@@ -58,7 +61,7 @@ where
         // Calls that overlap count as one. Otherwise the answers of a healthy dependency would hide that another one hangs.
         let is_last = Arc::strong_count(&waits.dependencies) == 2;
         if is_last {
-            let is_outage = result.as_ref().is_err_and(|error| !error.is_permanent);
+            let is_outage = result.as_ref().is_err_and(|error| error.bad_record.is_none());
             waits.call_end = Some(if is_outage { CallEnd::Error } else { CallEnd::Answer });
         }
     });
@@ -75,7 +78,7 @@ impl<E: Into<BoxError>> IntoDependencyError for E {
     fn into_dependency_error(self) -> DependencyError {
         let cause = self.into();
         // One call within `dependency` can contain another.
-        DependencyError { is_permanent: BadRecord::is_cause_of(&*cause), cause }
+        DependencyError { bad_record: BadRecord::find_in(&*cause).cloned(), cause }
     }
 }
 
@@ -94,8 +97,8 @@ impl<T, E> NotAResult<DependencyError> for Result<T, E> {}
 #[derive(Debug)]
 pub struct DependencyError {
     pub(crate) cause: BoxError,
-    /// Whether the call has blamed the record, with `HandlerError::permanent`.
-    pub(crate) is_permanent: bool,
+    /// Set if the call has blamed a record, with `HandlerError::permanent` or `HandlerError::bad_record`.
+    pub(crate) bad_record: Option<BadRecord>,
 }
 
 impl DependencyError {
@@ -114,19 +117,34 @@ impl fmt::Display for DependencyError {
 impl Error for DependencyError {
     // Wrappers such as `anyhow::Error` hide the type of an error, but they pass its source on.
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        Some(if self.is_permanent { &BadRecord } else { &Unavailable })
+        match &self.bad_record {
+            Some(bad_record) => Some(bad_record),
+            None => Some(&Unavailable),
+        }
     }
 }
 
 /// The opposite of [`Unavailable`]: the source of a [`DependencyError`] that the record has caused.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("the record is at fault")]
-pub(crate) struct BadRecord;
+pub(crate) struct BadRecord {
+    /// Set if the handler has said which record it is.
+    pub(crate) name: Option<Box<RecordName>>,
+}
 
 impl BadRecord {
-    pub(crate) fn is_cause_of(error: &(dyn Error + 'static)) -> bool {
-        std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<Self>)
+    /// Looks for this mark in an error and its sources.
+    pub(crate) fn find_in<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
+        std::iter::successors(Some(error), |&error| error.source()).find_map(<dyn Error>::downcast_ref)
     }
+}
+
+/// Identifies a record within a batch.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "processor"), expect(dead_code, reason = "only a processor names records"))]
+pub(crate) struct RecordName {
+    pub(crate) partition: TopicPartition,
+    pub(crate) offset: i64,
 }
 
 pub(crate) fn write_with_sources(error: &dyn Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -215,15 +233,6 @@ impl Wake for DeliveryWaker {
         drop(self);
         target.wake();
     }
-}
-
-/// What an unfinished handler waits for.
-#[cfg(feature = "processor")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WaitCause {
-    OwnWork,
-    Dependency,
-    Producer,
 }
 
 #[cfg(feature = "processor")]

@@ -92,12 +92,12 @@ fn clients_do_not_allocate_for_each_record() -> TestResult {
         let mut member = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
         member.subscribe(["t"])?;
         let (done, mut count) = (tokio::sync::Notify::new(), 0);
-        let run = member.process_batches().run_until(done.notified(), async |records| {
+        let run = member.process_batches().run_until(done.notified(), |records| {
             count += records.len();
             if count == RECORDS {
                 done.notify_one();
             }
-            Ok(())
+            std::future::ready(Ok(()))
         });
         Ok(run.await?)
     })?;

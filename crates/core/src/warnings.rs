@@ -23,7 +23,7 @@ use crate::sync::OnceLock;
 use crate::time::Instant;
 
 /// How long work must fail before its first warning.
-const WARNING_DELAY: Duration = Duration::from_secs(10);
+pub(crate) const WARNING_DELAY: Duration = Duration::from_secs(10);
 /// The delay for an address that has never answered. That is usually a wrong setting, and not a failover.
 const FIRST_CONTACT_DELAY: Duration = Duration::from_secs(1);
 /// The time between two warnings about the same work.
@@ -100,6 +100,11 @@ impl Activity {
         }
     }
 
+    /// Whether a consumer gets no records from a partition while this work fails.
+    fn is_needed_to_read(self) -> bool {
+        matches!(self, Self::FetchCommitted | Self::LookUpOffset | Self::Fetch)
+    }
+
     fn delay(self) -> Duration {
         match self {
             Self::Bootstrap | Self::FirstConnect => FIRST_CONTACT_DELAY,
@@ -156,7 +161,17 @@ pub struct Warnings {
     /// The longest pause that the settings allow between two attempts.
     backoff_max: Duration,
     activities: BTreeMap<Activity, FailingWork>,
+    failing_read: Option<FailingRead>,
     pub(crate) observer: ObserverSlot,
+}
+
+/// The latest failure of work that a consumer needs to get records, if that work has failed for long enough to cause a warning.
+#[derive(Clone, Debug)]
+pub(crate) struct FailingRead {
+    pub(crate) text: Arc<str>,
+    pub(crate) since: Instant,
+    /// Successes are not reported. So the trouble is over when a further failure would begin a new streak.
+    pub(crate) expires_at: Instant,
 }
 
 /// The work of one activity that has been failing for a while.
@@ -188,13 +203,20 @@ impl Warnings {
     /// succeeded without a sign, like an idle partition that fetch responses leave out.
     pub(crate) fn extend(&self, streak: &mut FailureStreak, at: Instant) -> Instant {
         let (first, latest) = match streak.span {
-            Some((first, latest)) if at <= latest + WARNING_DELAY + self.backoff_max + self.backoff_max => {
-                (first, latest.max(at))
-            }
+            Some((first, latest)) if at <= self.streak_ends_at(latest) => (first, latest.max(at)),
             _ => (at, at),
         };
         streak.span = Some((first, latest));
         first
+    }
+
+    fn streak_ends_at(&self, last_failure_at: Instant) -> Instant {
+        last_failure_at + WARNING_DELAY + self.backoff_max + self.backoff_max
+    }
+
+    /// Returns what last kept a consumer from reading, for the status of its processor.
+    pub(crate) fn failing_read(&self) -> Option<&FailingRead> {
+        self.failing_read.as_ref()
     }
 
     /// Notes a failed attempt that will be repeated.
@@ -225,6 +247,12 @@ impl Warnings {
         if duration < activity.delay() / 2 {
             return;
         }
+
+        if activity.is_needed_to_read() && duration >= activity.delay() {
+            let text = format!("cannot {} {subject}: {cause}", activity.verb()).into();
+            self.failing_read = Some(FailingRead { text, since, expires_at: self.streak_ends_at(now) });
+        }
+
         let work = self.activities.entry(activity).or_default();
         if work.subjects.len() >= SUBJECTS_MAX {
             work.subjects.pop_last();

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use milena::consumer::OffsetReset;
+use milena::consumer::{GroupControl, OffsetReset, WithoutCommits};
 use milena::processor::{HandlerError, Order};
 use milena::producer::TypedProducer;
 use milena::{BoxError, Consumer, ConsumerRecord, Producer, Record};
@@ -84,35 +84,33 @@ async fn serve(
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["purchases"])?;
 
-    let control = consumer.control();
-    let readiness = tokio::spawn(answer_probes(probes, move || {
-        let has_joined = control.group_metadata().generation > 0;
-        has_joined && control.metrics().get("circuit-breaker-open") == Some(0.0)
-    }));
-    let result = consumer
+    let processor = consumer
         .process(Order::ByKey)
         .concurrency(50)
         .handler_timeout(Duration::from_secs(5))
-        .dead_letter(&producer, "purchases.dlq")
-        .run_until(shutdown, |record| billing.handle(record))
-        .await;
-    readiness.abort();
-    Ok(result?)
+        .dead_letter(&producer, "purchases.dlq");
+    tokio::spawn(answer_probes(probes, processor.control()));
+
+    Ok(processor.run_until(shutdown, |record| billing.handle(record)).await?)
 }
 
-/// Answers each HTTP request with 200 or 503. A service that has a web framework adds a route to that instead.
-async fn answer_probes(listener: TcpListener, is_ready: impl Fn() -> bool) -> io::Result<()> {
-    loop {
-        let (mut socket, _) = listener.accept().await?;
-        let status = if is_ready() { "200 OK" } else { "503 Service Unavailable" };
+/// Answers `GET /live` for a liveness probe, and any other request for a readiness probe.
+async fn answer_probes(listener: TcpListener, control: GroupControl<WithoutCommits>) {
+    while let Ok((mut socket, _)) = listener.accept().await {
+        let status = control.status();
         tokio::spawn(tokio::time::timeout(Duration::from_secs(5), async move {
-            let _request_size = socket.read(&mut [0; 1024]).await?;
-            socket.write_all(format!("HTTP/1.0 {status}\r\n\r\n").as_bytes()).await
+            let mut request = [0; 1024];
+            let size = socket.read(&mut request).await?;
+            let is_liveness = request[..size].starts_with(b"GET /live");
+
+            let passes = if is_liveness { status.is_live() } else { status.is_ready() };
+            let code = if passes { "200 OK" } else { "503 Service Unavailable" };
+            socket.write_all(format!("HTTP/1.0 {code}\r\n\r\n{status}\n").as_bytes()).await
         }));
     }
 }
 
-#[tokio::main(flavor = "current_thread")]
+#[tokio::main]
 async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let setting = |name, default: &str| std::env::var(name).unwrap_or_else(|_| default.to_owned());

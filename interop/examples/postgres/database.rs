@@ -2,22 +2,19 @@
 
 use milena::processor::HandlerError;
 use milena::{BoxError, ConsumerRecord};
-use tokio_postgres::{Client, NoTls};
-
-pub(crate) async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
-    let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
-    tokio::spawn(connection);
-    // The server ends what this process has abandoned, for example because it is frozen.
-    client.batch_execute("set statement_timeout = '10s'").await?;
-    client.batch_execute("set idle_in_transaction_session_timeout = '10s'").await?;
-    Ok(client)
-}
+use tokio_postgres::Client;
 
 pub(crate) async fn insert(client: &Client, records: &[ConsumerRecord]) -> Result<(), HandlerError> {
-    let columns: Result<(Vec<_>, Vec<_>), _> = records.iter().map(parse_payment).collect();
-    let (ids, cents) = columns.map_err(HandlerError::permanent)?;
+    let mut ids = Vec::new();
+    let mut amounts = Vec::new();
+    for record in records {
+        let (id, cents) = parse_payment(record).map_err(|error| HandlerError::bad_record(record, error))?;
+        ids.push(id);
+        amounts.push(cents);
+    }
+
     let sql = "insert into payments select * from unnest($1::text[], $2::bigint[]) on conflict do nothing";
-    client.execute(sql, &[&ids, &cents]).await.map_err(classify)?;
+    client.execute(sql, &[&ids, &amounts]).await.map_err(classify)?;
     Ok(())
 }
 

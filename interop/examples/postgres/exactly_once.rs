@@ -7,10 +7,10 @@ use milena::consumer::{GroupControl, OffsetReset, PartitionReader, StartAt};
 use milena::processor::HandlerError;
 use milena::{Consumer, ConsumerRecord, ConsumerRecords, TopicPartition};
 use tokio::time::timeout;
-use tokio_postgres::{Client, Transaction};
+use tokio_postgres::{Client, NoTls, Transaction};
 
 use crate::config::Config;
-use crate::database::{connect, insert};
+use crate::database::insert;
 
 /// Limits the wait for a database that does not answer at all.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,6 +68,15 @@ async fn lock_offset(client: &Client, of: &TopicPartition) -> Result<Option<i64>
     let sql = "insert into offsets values ($1, $2) on conflict (topic, partition)
                do update set next_offset = offsets.next_offset returning next_offset";
     client.query_one(sql, &[&&*of.topic, &of.partition]).await?.try_get(0)
+}
+
+async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
+    let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
+    tokio::spawn(connection);
+    // The server ends what this process has abandoned, for example because it is frozen.
+    client.batch_execute("set statement_timeout = '10s'").await?;
+    client.batch_execute("set idle_in_transaction_session_timeout = '10s'").await?;
+    Ok(client)
 }
 
 /// Halves the records until each bad one is alone, and stores that one as a dead letter.

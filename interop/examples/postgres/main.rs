@@ -7,16 +7,19 @@
 //! ```
 //!
 //! The other program is `exactly-once`, with the tables of `exactly_once.sql`. The arguments after the name are settings of the consumer.
-//! A record's key is the id of a payment, and its value is the amount in cents, as text.
+//! A record's key is the id of a payment, and its value is the amount in cents, as text. The sink answers probes at
+//! `PROBE_ADDRESS`, which is `0.0.0.0:8080` by default.
 
 mod config;
 mod database;
 mod exactly_once;
+mod probes;
 mod sink;
 #[cfg(test)]
 mod tests;
 
 use milena::BoxError;
+use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Config;
@@ -44,14 +47,18 @@ async fn main() -> Result<(), BoxError> {
     }
 
     let mut terminate = signal(SignalKind::terminate())?;
-    let shutdown = async {
+    let shutdown = async move {
         tokio::select! {
             _ = terminate.recv() => {}
             _ = tokio::signal::ctrl_c() => {}
         }
     };
     match program.as_str() {
-        "sink" => Ok(Box::pin(sink::run(&config, shutdown)).await?),
+        "sink" => {
+            let address = variable("PROBE_ADDRESS").unwrap_or_else(|_| "0.0.0.0:8080".to_owned());
+            let probes = TcpListener::bind(address).await?;
+            tokio::spawn(sink::run(config, probes, shutdown)).await?
+        }
         "exactly-once" => Ok(exactly_once::run(&config, shutdown).await?),
         _ => Err(USAGE.into()),
     }

@@ -2,40 +2,54 @@
 
 use std::time::Duration;
 
+use deadpool_postgres::{Manager, ManagerConfig, Object, Pool, RecyclingMethod};
 use milena::consumer::OffsetReset;
 use milena::processor::HandlerError;
-use milena::{Consumer, ConsumerRecord, Producer};
-use tokio_postgres::Client;
+use milena::{BoxError, Consumer, ConsumerRecord, Producer};
+use tokio::net::TcpListener;
+use tokio_postgres::NoTls;
 
 use crate::config::Config;
-use crate::database::{connect, insert};
+use crate::database::insert;
+use crate::probes::answer_probes;
 
-pub(crate) async fn run(config: &Config, shutdown: impl Future) -> milena::Result<()> {
+pub(crate) async fn run(config: Config, probes: TcpListener, shutdown: impl Future) -> Result<(), BoxError> {
+    let pool = create_pool(&config.database_url)?;
     let producer = Producer::builder(&config.bootstrap).build()?;
     let builder = Consumer::builder(&config.bootstrap).group("payments-sink");
     let mut consumer = config.apply_settings(builder.auto_offset_reset(OffsetReset::Earliest)).build()?;
     consumer.subscribe(["payments"])?;
-    let mut connection = None;
-    consumer
+
+    let sink = consumer
         .process_batches()
         .max_records(5_000)
         .handler_timeout(Duration::from_secs(5))
-        .dead_letter(&producer, "payments.dlq")
-        .run_until(shutdown, async |records| {
-            Ok(milena::dependency(store(&config.database_url, &mut connection, records)).await?)
-        })
-        .await
+        .dead_letter(&producer, "payments.dlq");
+    tokio::spawn(answer_probes(probes, sink.control()));
+
+    sink.run_until(shutdown, async |batch| Ok(milena::dependency(store(&pool, &batch)).await?)).await?;
+    Ok(())
 }
 
-/// Keeps the connection only if the database has answered, so the call after an outage or a timeout reconnects.
-async fn store(url: &str, idle: &mut Option<Client>, records: &[ConsumerRecord]) -> Result<(), HandlerError> {
-    let client = match idle.take() {
-        Some(client) => client,
-        None => connect(url).await?,
-    };
+async fn store(pool: &Pool, records: &[ConsumerRecord]) -> Result<(), HandlerError> {
+    let client = pool.get().await?;
     let result = insert(&client, records).await;
-    if result.as_ref().err().is_none_or(HandlerError::is_permanent) {
-        *idle = Some(client);
+
+    // After a failover, this connection may lead to a server that is alive, but read-only.
+    if result.as_ref().is_err_and(|error| !error.is_permanent()) {
+        drop(Object::take(client));
     }
     result
+}
+
+fn create_pool(url: &str) -> Result<Pool, BoxError> {
+    let mut database: tokio_postgres::Config = url.parse()?;
+    // The server ends a statement that the sink has abandoned.
+    if database.get_options().is_none() {
+        database.options("-c statement_timeout=10s");
+    }
+
+    // The pool tests each connection, because a cancelled call may have left it busy or dead.
+    let checks = ManagerConfig { recycling_method: RecyclingMethod::Verified };
+    Ok(Pool::builder(Manager::from_config(database, NoTls, checks)).build()?)
 }

@@ -1,11 +1,17 @@
 //! Both programs with a real PostgreSQL and an embedded broker.
 
+use std::net::SocketAddr;
+use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
+use milena::BoxError;
 use milena_broker::{EmbeddedCluster, NewRecord};
 use milena_interop::Postgres;
-use tokio::sync::watch;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
 use tokio::time::{interval, timeout};
 use tokio_postgres::Client;
 
@@ -24,6 +30,14 @@ const FULL_DISK: &str = "
         return null;
     end $$;
     create trigger full_disk before insert on payments execute function fail()";
+
+/// Makes each insert of more than 300 rows outlast any `statement_timeout`.
+const SLOW_LARGE_INSERTS: &str = "
+    create function delay() returns trigger language plpgsql as $$ begin
+        if (select count(*) from added) > 300 then perform pg_sleep(60); end if;
+        return null;
+    end $$;
+    create trigger slow after insert on payments referencing new table as added execute function delay()";
 
 struct Fixture {
     postgres: Postgres,
@@ -83,6 +97,21 @@ impl Fixture {
         Ok(())
     }
 
+    /// Writes only good records.
+    async fn produce_good(&mut self, numbers: Range<usize>) -> Result<()> {
+        let ids = Vec::from_iter(numbers.map(|number| format!("good-{number}")));
+        let records = Vec::from_iter(ids.iter().map(|id| NewRecord::new(id.clone(), "1")));
+        self.cluster.produce("payments", 0, &records).await?;
+        self.good.extend(ids);
+        self.good.sort();
+        Ok(())
+    }
+
+    async fn dead_letters(&self) -> Result<Vec<String>> {
+        let letters = self.cluster.records("payments.dlq").await?;
+        Ok(sorted_texts(letters.iter().filter_map(|letter| letter.key.as_deref())))
+    }
+
     async fn wait_for_commits(&self, group: &str) -> Result<()> {
         self.cluster.wait_for_group(group).caught_up().timeout(LIMIT).await?;
         Ok(())
@@ -133,24 +162,110 @@ async fn run_beside(
     tokio::try_join!(async { Ok(Box::pin(program(&shutdown)).await?) }, Box::pin(steps)).map(drop)
 }
 
+/// The sink in a task of its own.
+struct SpawnedSink {
+    probes: SocketAddr,
+    shutdown: oneshot::Sender<()>,
+    task: JoinHandle<Result<(), BoxError>>,
+}
+
+impl SpawnedSink {
+    async fn start(config: Config) -> Result<Self> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let (shutdown, stopped) = oneshot::channel();
+        let probes = listener.local_addr()?;
+        Ok(Self { probes, shutdown, task: tokio::spawn(sink::run(config, listener, stopped)) })
+    }
+
+    async fn probe(&self, path: &str) -> Result<String> {
+        let mut socket = TcpStream::connect(self.probes).await?;
+        socket.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
+        let mut response = String::new();
+        socket.read_to_string(&mut response).await?;
+        Ok(response)
+    }
+
+    /// Waits until the readiness probe has this code and text. The liveness probe must pass all the time.
+    async fn wait_for_readiness(&self, code: u16, text: &str) -> Result<()> {
+        let mut ticks = interval(Duration::from_millis(20));
+        let wait = async {
+            loop {
+                let liveness = self.probe("/live").await?;
+                assert!(liveness.starts_with("HTTP/1.0 200"), "{liveness}");
+
+                let readiness = self.probe("/ready").await?;
+                if readiness.starts_with(&format!("HTTP/1.0 {code}")) && readiness.contains(text) {
+                    return Ok(());
+                }
+                ticks.tick().await;
+            }
+        };
+        timeout(LIMIT, wait)
+            .await
+            .with_context(|| format!("the probe has not answered {code} with `{text}`"))?
+    }
+
+    async fn stop(self) -> Result<()> {
+        drop(self.shutdown);
+        timeout(LIMIT, self.task).await??.map_err(|error| anyhow!(error))
+    }
+}
+
 #[tokio::test]
 async fn batches_09_sink_tells_bad_records_from_outages_of_postgres() -> Result<()> {
     let Some(mut fixture) = Fixture::start_or_skip(include_str!("sink.sql")).await? else { return Ok(()) };
-    let config = fixture.config("g");
-    let steps = async {
-        fixture.produce().await?;
-        fixture.wait_for_commits("g").await?;
+    let sink = SpawnedSink::start(fixture.config("g")).await?;
+    fixture.produce().await?;
+    fixture.wait_for_commits("g").await?;
 
-        fixture.postgres.crash_and_restart()?;
-        fixture.connect().await?.batch_execute(FULL_DISK).await?;
-        fixture.produce().await?;
-        fixture.wait_for_commits("g").await
-    };
-    run_beside(async |shutdown| Box::pin(sink::run(&config, shutdown.closed())).await, steps).await?;
+    fixture.postgres.crash_and_restart()?;
+    fixture.connect().await?.batch_execute(FULL_DISK).await?;
+    fixture.produce().await?;
+    fixture.wait_for_commits("g").await?;
+    sink.stop().await?;
 
+    assert_eq!((fixture.payments().await?, fixture.dead_letters().await?), (fixture.good, fixture.bad));
+    Ok(())
+}
+
+#[tokio::test]
+async fn batches_09_sink_keeps_its_records_after_a_migration_has_added_a_required_column() -> Result<()> {
+    let Some(mut fixture) = Fixture::start_or_skip(include_str!("sink.sql")).await? else { return Ok(()) };
+    let database = fixture.connect().await?;
+    let sink = SpawnedSink::start(fixture.config("g")).await?;
+    sink.wait_for_readiness(200, "working").await?;
+
+    database.batch_execute("alter table payments add column currency text not null").await?;
+    fixture.produce_good(0..1_000).await?;
+    sink.wait_for_readiness(503, "100 records in a row have become dead letters").await?;
+    sink.wait_for_readiness(503, "currency").await?;
+
+    database.batch_execute("alter table payments alter column currency set default 'EUR'").await?;
+    fixture.wait_for_commits("g").await?;
+    sink.wait_for_readiness(200, "working").await?;
+    sink.stop().await?;
+
+    let dead_letters = fixture.dead_letters().await?;
+    assert_eq!(dead_letters.len(), 100);
+    fixture.good.retain(|id| !dead_letters.contains(id));
     assert_eq!(fixture.payments().await?, fixture.good);
-    let dead_letters = fixture.cluster.records("payments.dlq").await?;
-    assert_eq!(sorted_texts(dead_letters.iter().filter_map(|letter| letter.key.as_deref())), fixture.bad);
+    Ok(())
+}
+
+#[tokio::test]
+async fn batches_09_sink_stores_a_backlog_although_full_batches_reach_the_statement_timeout() -> Result<()> {
+    let tables = format!("{}{SLOW_LARGE_INSERTS}", include_str!("sink.sql"));
+    let Some(mut fixture) = Fixture::start_or_skip(&tables).await? else { return Ok(()) };
+    fixture.produce_good(0..2_000).await?;
+
+    let mut config = fixture.config("g");
+    config.database_url.push_str(" options='-c statement_timeout=500ms'");
+    let sink = SpawnedSink::start(config).await?;
+    sink.wait_for_readiness(503, "statement timeout").await?;
+    fixture.wait_for_commits("g").await?;
+    sink.stop().await?;
+
+    assert_eq!((fixture.payments().await?, fixture.dead_letters().await?), (fixture.good, Vec::new()));
     Ok(())
 }
 

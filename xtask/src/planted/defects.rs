@@ -184,6 +184,18 @@ pub(super) const DEFECTS: &[Defect] = &[
         original: "self.is_calling = true;",
         replacement: "$0 if $ON { self.actions.extend(batch.parts.iter().filter_map(|part| Some(BatchAction::Store(part.reader, part.position?)))); }",
     },
+    Defect {
+        name: "dead-letters-have-no-limit",
+        file: "core/src/consumer/processing/dead_letter_limit.rs",
+        original: "self.is_reached() || began_in != self.epoch",
+        replacement: "($0) && !$ON",
+    },
+    Defect {
+        name: "blocked-processor-keeps-its-partitions",
+        file: "core/src/consumer/group/group_channel.rs",
+        original: ".and_then(|watch| watch.ran_at())",
+        replacement: "$0.filter(|_| !$ON)",
+    },
     // Defects that the client really had, and that an earlier simulation did not find.
     Defect {
         name: "two-stale-responses-are-believed",

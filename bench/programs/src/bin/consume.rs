@@ -97,15 +97,15 @@ async fn count(
 
 async fn count_in_batches(args: &Args, consumer: GroupConsumer) -> Result<[u64; 2]> {
     let (mut records, mut bytes, done) = (0u64, 0u64, Notify::new());
-    let run = consumer.process_batches().run_until(done.notified(), async |batch| {
-        for record in batch {
+    let run = consumer.process_batches().run_until(done.notified(), |batch| {
+        for record in &batch {
             records += 1;
             bytes += record.value.as_ref().map_or(0, |value| value.len() as u64);
         }
         if records >= args.records {
             done.notify_one();
         }
-        Ok(())
+        std::future::ready(Ok(()))
     });
     run.await?;
     Ok([records, bytes])

@@ -4,6 +4,7 @@
 #[path = "../../../peers/librdkafka/src/bin/sink/table.rs"]
 mod table;
 
+use std::cell::Cell;
 use std::time::Instant;
 
 use anyhow::Result;
@@ -41,16 +42,16 @@ async fn main() -> Result<()> {
     let builder = Consumer::builder(&args.bootstrap).group(&args.group);
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe([&args.topic])?;
-    let (mut stored, done) = (0, Notify::new());
+    let (stored, done) = (Cell::new(0), Notify::new());
     let sink = consumer.process_batches().max_records(args.max_records);
     sink.run_until(done.notified(), async |records| {
         let mut rows = Rows::default();
-        for record in records {
+        for record in &records {
             rows.push(record.partition, record.offset, record.value.as_deref());
         }
         milena::dependency(table.insert(&rows)).await?;
-        stored += records.len();
-        if stored >= args.records {
+        stored.set(stored.get() + records.len());
+        if stored.get() >= args.records {
             done.notify_one();
         }
         Ok(())

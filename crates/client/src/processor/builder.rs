@@ -1,11 +1,12 @@
 //! [`Processor`]: collects the settings, and runs the handler.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::consumer::Handling;
 
-use super::dead_letter::DeadLetterTopic;
+use super::dead_letter::{DeadLetter, DeadLetterTopic};
 use super::handler::{self, HandlerError};
 #[cfg(feature = "simulation")]
 use super::observer::ProcessorObserver;
@@ -107,8 +108,9 @@ pub struct Processor {
 }
 
 impl Processor {
-    /// Returns a handle that can pause, seek and close from other tasks. Its metrics include those of the processor. A pause or a seek
-    /// affects only the records that are not polled yet. It has no methods that commit:
+    /// Returns a handle that can pause, seek and close from other tasks, and whose [`status`](GroupControl::status) answers probes. Its
+    /// metrics include those of the processor. A pause or a seek affects only the records that are not polled yet. It has no methods
+    /// that commit:
     ///
     /// ```compile_fail,E0599
     /// fn skip(processor: milena::processor::Processor, record: milena::ConsumerRecord) {
@@ -135,7 +137,10 @@ impl Processor {
         self
     }
 
-    /// Drops the future of a handler after this time, and counts that as a failed attempt. By default there is no limit.
+    /// Drops the future of a handler after this time, and counts that as a failed attempt.
+    ///
+    /// Without this setting, a call is cancelled when it has lasted for max.poll.interval.ms. It is then retried as in an outage, without
+    /// using up an attempt, and the processor counts as [stuck](super::ProcessorState::Stuck).
     ///
     /// Only a timeout in the handler's own work counts as an attempt. Time spent waiting for a [`dependency`](crate::dependency()) or a
     /// schema registry is measured by a second clock with the same limit. When that clock runs out, the record is retried without using up
@@ -145,7 +150,7 @@ impl Processor {
     /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
     ///
     /// Because each answer resets the second clock, the timeout does not reliably end a handler that loops forever over successful calls.
-    /// Give such a loop a limit of its own.
+    /// Such a call causes warnings, and makes the processor count as stuck after max.poll.interval.ms.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.settings.handler_timeout = Some(timeout);
         self
@@ -157,8 +162,22 @@ impl Processor {
     /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. `.copy` marks it as a whole record for
     /// `milena replay`. While it cannot be written, later records with the same key wait. The producer's `max.request.size` does not apply
     /// to it, but the topic's `max.message.bytes` does.
+    ///
+    /// Before the consumer joins its group, the processor asks the brokers whether the topic exists and may be written, which creates it if
+    /// they create topics on demand. If they say no, the run ends with that error. A dead letter that is refused later is retried with a
+    /// backoff, and the [status](GroupControl::status) shows it.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
         self.settings.dead_letters = Some(DeadLetterTopic::new(producer, topic));
+        self
+    }
+
+    /// Sets how many records may become dead letters without a successful call in between (100). `None` turns the limit off.
+    ///
+    /// If every record fails, the cause is usually a changed table, a bug, or a call outside of [`dependency`](crate::dependency()). So at
+    /// this limit, all further failures count as an outage: their records are kept and retried, and the processor is not
+    /// [ready](super::ProcessorStatus::is_ready) until a call succeeds. If the records are really bad, restart the service or raise the limit.
+    pub fn max_dead_letters_in_a_row(mut self, limit: impl Into<Option<u32>>) -> Self {
+        self.settings.max_dead_letters_in_a_row = limit.into();
         self
     }
 
@@ -203,7 +222,7 @@ impl Processor {
     ///
     /// # Errors
     /// The same as there.
-    pub async fn run<F>(self, handler: impl Fn(ConsumerRecord) -> F) -> Result<()>
+    pub async fn run<F>(self, handler: impl FnMut(ConsumerRecord) -> F) -> Result<()>
     where
         F: Future<Output = Result<(), HandlerError>>,
     {
@@ -212,9 +231,14 @@ impl Processor {
 
     /// Calls the handler for each record until `shutdown` completes. Then finishes the started work, commits, and closes the consumer.
     ///
-    /// All handlers run within this future, on any executor, and can borrow from the caller: write `async |record| ...` without `move`.
-    /// They share one thread, so a handler that blocks or computes for long must pass that work to another one, for example with
-    /// `spawn_blocking`. A handler that panics has failed, and is retried. A handler is dropped at its timeout, at the end of the
+    /// The handler is a closure that returns a future, such as `async |record| ...` or `|record| service.handle(record)`. That future can
+    /// borrow from the caller, but not from the closure itself. So a closure that owns an `Arc` clones it into an `async move` block.
+    ///
+    /// All handlers run within this future, on any executor. They share one thread, so a handler that blocks or computes for long must pass
+    /// that work to another one, for example with `spawn_blocking`. If this future does not run for max.poll.interval.ms, the consumer leaves
+    /// its group. When it runs again, it cancels its calls and rejoins.
+    ///
+    /// A handler that panics has failed, and is retried. A handler is dropped at its timeout, at the end of the
     /// [`drain_timeout`](Self::drain_timeout), and when its partition is lost.
     ///
     /// If this future is dropped, or the consumer is [closed](crate::consumer::GroupControl::close), all handlers are dropped at once.
@@ -223,7 +247,8 @@ impl Processor {
     /// # Errors
     /// After each error, the processor first shuts down as usual.
     ///
-    /// - A record's retries are exhausted, and the dead-letter topic is not configured or has permanently rejected the record.
+    /// - The [dead-letter topic](Self::dead_letter) does not exist at the start, or may not be written.
+    /// - A record's retries are exhausted, and there is no dead-letter topic, or its producer is closed or has had a fatal error.
     ///   [`Error::topic`](crate::Error::topic), [`Error::partition`](crate::Error::partition) and [`Error::offset`](crate::Error::offset)
     ///   name the record. The next run begins with it.
     /// - An error of [`GroupConsumer::poll`], or of a commit that no retry can help.
@@ -232,34 +257,51 @@ impl Processor {
     pub async fn run_until<F>(
         self,
         shutdown: impl Future,
-        handler: impl Fn(ConsumerRecord) -> F,
+        mut handler: impl FnMut(ConsumerRecord) -> F,
     ) -> Result<()>
     where
         F: Future<Output = Result<(), HandlerError>>,
     {
         let control = self.consumer.control();
-        let scheduler = Scheduler::new(self.rules()?, control.clock.machine.random_seed());
-        let (handler, settings, group_id) = (&handler, &self.settings, &*control.group_metadata().group_id);
+        let rules = self.rules()?;
+        let watch = Arc::clone(control.handle.processor_watch());
+        let scheduler = Scheduler::new(rules, watch, control.clock.machine.random_seed());
+
+        let settings = &self.settings;
+        let group_id = &*control.group_metadata().group_id;
         #[cfg(feature = "opentelemetry")]
-        let spans = &super::span::HandlerSpans::new(&control);
-        let start = move |task| async move {
-            match task {
+        let spans = super::span::HandlerSpans::new(&control);
+        let start = move |task| {
+            // The handler is called here and not in the future, because several of these futures exist at the same time.
+            let started = match task {
+                #[cfg(feature = "opentelemetry")]
                 Task::Handle(record) => {
-                    #[cfg(feature = "opentelemetry")]
                     let span = spans.start(&record);
-                    let call = handler::catch_panic(async move { handler(record).await });
-                    #[cfg(feature = "opentelemetry")]
-                    let call = span.around(call);
-                    TaskOutcome::Handled(call.await)
+                    let future = span.in_scope(|| handler::start(&mut handler, record));
+                    StartedTask::Call((future, span))
                 }
-                Task::WriteDeadLetter(letter) => {
-                    TaskOutcome::Written(settings.write_dead_letter(&letter, group_id).await)
+                #[cfg(not(feature = "opentelemetry"))]
+                Task::Handle(record) => StartedTask::Call(handler::start(&mut handler, record)),
+                Task::WriteDeadLetter(letter) => StartedTask::WriteDeadLetter(letter),
+            };
+            async move {
+                match started {
+                    #[cfg(feature = "opentelemetry")]
+                    StartedTask::Call((future, span)) => {
+                        TaskOutcome::Handled(span.around(handler::finish(future)).await)
+                    }
+                    #[cfg(not(feature = "opentelemetry"))]
+                    StartedTask::Call(future) => TaskOutcome::Handled(handler::finish(future).await),
+                    StartedTask::WriteDeadLetter(letter) => {
+                        TaskOutcome::Written(settings.write_dead_letter(&letter, group_id).await)
+                    }
                 }
             }
         };
+
         let mut partitions = self.consumer.into_partitions();
         let result = Run::new(scheduler, settings.readers(&mut partitions)).run(shutdown, start).await;
-        settings::close(partitions).await;
+        settings::close(partitions, &result).await;
         result
     }
 
@@ -271,14 +313,20 @@ impl Processor {
             ("max_waiting_records", records),
             ("max_waiting_bytes", bytes),
         ];
+        let control = self.consumer.control();
         Ok(Rules {
             order: self.order,
             concurrency: self.concurrency,
-            retry: self.settings.retry,
-            handler_timeout: self.settings.handler_timeout,
             waiting_limit: WaitingLimit { records, bytes },
-            dead_letter_topic: self.settings.dead_letter_topic(),
-            commits: self.settings.check(&self.consumer.control(), &limits)?,
+            failures: self.settings.failure_rules(),
+            calls: self.settings.call_limits(&control),
+            commits: self.settings.check(&control, &limits)?,
         })
     }
+}
+
+/// A [`Task`] whose handler has been called. `C` has the future of that call.
+enum StartedTask<C> {
+    Call(C),
+    WriteDeadLetter(Box<DeadLetter>),
 }

@@ -29,6 +29,12 @@ impl DeadLetterTopic {
         Self { producer: producer.without_record_size_limit(), name: name.into() }
     }
 
+    /// Returns an error if the brokers say that the topic does not exist, or that the producer may not write to it.
+    pub(super) async fn check(&self) -> Result<()> {
+        let checked = self.producer.shared.check_writable(&self.name).await;
+        checked.map_err(|error| error.context(format!("cannot use the dead-letter topic `{}`", self.name)))
+    }
+
     /// Writes a dead letter, and waits for its acknowledgement.
     pub(super) async fn write(&self, letter: &DeadLetter, group_id: &str) -> Result<()> {
         let DeadLetter { record, attempts, message } = letter;

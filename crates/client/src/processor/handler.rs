@@ -6,12 +6,17 @@ use std::fmt;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::task::Poll;
+use std::sync::Arc;
+use std::task::{Poll, ready};
 
+use milena_core::cluster::TopicPartition;
 use milena_core::consumer::processing::FailureOrigin;
 use milena_core::error::ProducerEnded;
 
-use crate::dependency::{BadRecord, DependencyError, IntoDependencyError, Unavailable, write_with_sources};
+use crate::consumer::records::ConsumerRecord;
+use crate::dependency::{
+    BadRecord, DependencyError, IntoDependencyError, RecordName, Unavailable, write_with_sources,
+};
 use crate::error::{BoxError, Error, ErrorKind};
 
 /// Why a handler has failed, and whether a retry can help.
@@ -35,6 +40,8 @@ use crate::error::{BoxError, Error, ErrorKind};
 pub struct HandlerError {
     cause: BoxError,
     origin: FailureOrigin,
+    /// The record that the handler has blamed, if it has named one.
+    named: Option<Box<RecordName>>,
 }
 
 impl HandlerError {
@@ -45,9 +52,39 @@ impl HandlerError {
 
     /// Creates an error after which the handler is not called again for this record.
     ///
-    /// It is the only error that blames the record when it is returned from within a [`dependency`](crate::dependency()).
+    /// Only this error and [`bad_record`](Self::bad_record) blame a record when they are returned from within a
+    /// [`dependency`](crate::dependency()).
     pub fn permanent(cause: impl Into<BoxError>) -> Self {
         Self::new(cause.into(), FailureOrigin::Record)
+    }
+
+    /// Creates a [permanent](Self::permanent) error that names the bad record of a batch, so that it need not be found by halving.
+    ///
+    /// The error finishes no other record. The handler gets the records before the bad one again, then the bad one alone, which becomes a
+    /// dead letter if it fails again, and then the rest. So validate a whole batch before you write any of it. If the record is not in the
+    /// batch, the batch is halved. In a handler for single records, this is the same as `permanent`.
+    ///
+    /// ```
+    /// # async fn archive(_: &[&str]) -> std::io::Result<()> { Ok(()) }
+    /// use milena::processor::{Batch, HandlerError};
+    ///
+    /// async fn save(batch: Batch) -> Result<(), HandlerError> {
+    ///     let mut lines = Vec::new();
+    ///     for record in &batch {
+    ///         lines.push(record.value_str().map_err(|error| HandlerError::bad_record(record, error))?);
+    ///     }
+    ///     Ok(milena::dependency(archive(&lines)).await?)
+    /// }
+    /// ```
+    pub fn bad_record(record: &ConsumerRecord, cause: impl Into<BoxError>) -> Self {
+        let partition = TopicPartition::new(Arc::clone(&record.topic), record.partition);
+        let name = RecordName { partition, offset: record.offset };
+        Self { named: Some(Box::new(name)), ..Self::permanent(cause) }
+    }
+
+    /// Creates the error of a call that has lasted for max.poll.interval.ms.
+    pub(super) fn stalled(cause: String) -> Self {
+        Self::new(cause.into(), FailureOrigin::Stall)
     }
 
     pub(super) fn unavailable(cause: impl Into<BoxError>) -> Self {
@@ -56,22 +93,34 @@ impl HandlerError {
 
     /// What the sources of the error prove overrides what the handler has `claimed`.
     fn new(cause: BoxError, claimed: FailureOrigin) -> Self {
+        let bad_record = BadRecord::find_in(&*cause);
         let origin = if with_sources(&*cause).any(<dyn StdError>::is::<ProducerEnded>) {
             FailureOrigin::EndedProducer
         } else if Unavailable::is_cause_of(&*cause)
             || (claimed == FailureOrigin::Unknown && is_kafka_down(&*cause))
         {
             FailureOrigin::Dependency
-        } else if BadRecord::is_cause_of(&*cause) {
+        } else if bad_record.is_some() {
             FailureOrigin::Record
         } else {
             claimed
         };
-        Self { cause, origin }
+        let named = bad_record.and_then(|bad_record| bad_record.name.clone());
+        Self { cause, origin, named }
     }
 
     pub(super) fn origin(&self) -> FailureOrigin {
         self.origin
+    }
+
+    /// Returns the index of the record that this error blames, if it names one of these.
+    pub(super) fn find_bad_record(&self, records: &[ConsumerRecord]) -> Option<usize> {
+        let RecordName { partition, offset } = self.named.as_deref().filter(|_| self.is_permanent())?;
+        records.iter().position(|record| {
+            record.offset == *offset
+                && record.partition == partition.partition
+                && record.topic == partition.topic
+        })
     }
 
     /// Whether a dependency has failed, and not the record.
@@ -112,7 +161,8 @@ impl<E: Into<BoxError>> From<E> for HandlerError {
 
 impl IntoDependencyError for HandlerError {
     fn into_dependency_error(self) -> DependencyError {
-        DependencyError { is_permanent: self.is_permanent(), cause: self.cause }
+        let bad_record = self.is_permanent().then_some(BadRecord { name: self.named });
+        DependencyError { cause: self.cause, bad_record }
     }
 }
 
@@ -123,14 +173,24 @@ impl fmt::Display for HandlerError {
     }
 }
 
-/// Returns the panic of a handler as an error. `call` must be an async block that calls the handler, so that this also covers the code that
-/// runs before the handler's future exists, and the drop of that future.
-pub(super) async fn catch_panic(
-    call: impl Future<Output = Result<(), HandlerError>>,
+/// Calls a handler's closure, and returns its future for [`finish`]. A panic becomes an error.
+pub(super) fn start<I, F>(handler: &mut impl FnMut(I) -> F, input: I) -> Result<F, HandlerError> {
+    catch_unwind(AssertUnwindSafe(|| handler(input))).map_err(|panic| HandlerError::of_panic(&*panic))
+}
+
+/// Awaits the future of a handler. A panic becomes an error, also if it occurs when the completed future is dropped.
+pub(super) async fn finish(
+    started: Result<impl Future<Output = Result<(), HandlerError>>, HandlerError>,
 ) -> Result<(), HandlerError> {
-    let mut call = pin!(call);
+    let mut call = pin!(Some(started?));
     poll_fn(|cx| {
-        catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(cx)))
+        let poll_and_drop = || {
+            let Some(future) = call.as_mut().as_pin_mut() else { return Poll::Pending };
+            let result = ready!(future.poll(cx));
+            call.set(None);
+            Poll::Ready(result)
+        };
+        catch_unwind(AssertUnwindSafe(poll_and_drop))
             .unwrap_or_else(|panic| Poll::Ready(Err(HandlerError::of_panic(&*panic))))
     })
     .await

@@ -6,7 +6,10 @@
 //! Each answer resets the dependency's clock, so the timeout applies to each call. Suppose that it is 1 s, and a record needs five calls of
 //! 300 ms. If their sum counted, every try would be dropped as an outage, and the record would never finish.
 //!
-//! Two kinds of time do not count at all:
+//! Without a `handler_timeout`, a single clock measures the whole call, and its limit is max.poll.interval.ms. A plain poll loop would leave
+//! its group at that time. The user has not said what is too long for a record, so this timeout never blames one.
+//!
+//! Two kinds of time do not count on any clock:
 //!
 //! - The wait for Milena's producer. Dropping the handler would not take its record out of the producer's buffer, so each retry would
 //!   add one more copy. The producer ends the wait itself, after `max.block.ms` or `delivery.timeout.ms`.
@@ -17,6 +20,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use milena_core::consumer::processing::CallLimits;
 use milena_core::time::Instant;
 
 use super::handler::HandlerError;
@@ -98,6 +102,7 @@ impl BlockedTime {
 pub(super) struct HandlerTimer {
     own_time: Duration,
     dependency_time: Duration,
+    total_time: Duration,
     waits_for: WaitCause,
     polled_at: Instant,
     /// The total of [`BlockedTime`] at `polled_at`.
@@ -112,6 +117,7 @@ impl HandlerTimer {
         Self {
             own_time: Duration::ZERO,
             dependency_time: Duration::ZERO,
+            total_time: Duration::ZERO,
             waits_for: WaitCause::OwnWork,
             polled_at: now,
             blocked_before: blocked.total,
@@ -137,6 +143,9 @@ impl HandlerTimer {
             WaitCause::Dependency => self.dependency_time += time,
             WaitCause::Producer => {}
         }
+        if self.waits_for != WaitCause::Producer {
+            self.total_time += poll.end - self.counts_from(blocked).min(poll.start);
+        }
         if call_end == Some(CallEnd::Answer) {
             self.dependency_time = Duration::ZERO;
         }
@@ -148,8 +157,8 @@ impl HandlerTimer {
     }
 
     /// Makes the whole current wait count if the blocked thread can no longer explain it.
-    pub(super) fn check_silence(&mut self, timeout: Duration, blocked: &BlockedTime, now: Instant) {
-        if now >= self.polled_at + timeout {
+    pub(super) fn check_silence(&mut self, limits: CallLimits, blocked: &BlockedTime, now: Instant) {
+        if now >= self.polled_at + timeout_of(limits) {
             let silent_turns = blocked.turns - *self.silent_since_turn.get_or_insert(blocked.turns);
             if silent_turns >= blocked.silent_turns_max {
                 self.blocked_before = blocked.total;
@@ -162,29 +171,43 @@ impl HandlerTimer {
         self.polled_at + blocked.total.saturating_sub(self.blocked_before)
     }
 
-    pub(super) fn timeout_at(&self, timeout: Duration, blocked: &BlockedTime) -> Instant {
+    pub(super) fn timeout_at(&self, limits: CallLimits, blocked: &BlockedTime) -> Instant {
         let used = match self.waits_for {
+            WaitCause::Producer => return Instant::FAR_FUTURE,
+            _ if limits.handler_timeout.is_none() => self.total_time,
             WaitCause::OwnWork => self.own_time,
             WaitCause::Dependency => self.dependency_time,
-            WaitCause::Producer => return Instant::FAR_FUTURE,
         };
-        let due_at = self.counts_from(blocked) + timeout.saturating_sub(used);
+        let due_at = self.counts_from(blocked) + timeout_of(limits).saturating_sub(used);
         due_at.max(self.grace_ends_at.unwrap_or(due_at))
     }
 
     /// Postpones a timeout that is noticed late, once for each call.
-    pub(super) fn grant_grace(&mut self, timeout: Duration, blocked: &BlockedTime, now: Instant) {
-        if self.grace_ends_at.is_none() && now > self.timeout_at(timeout, blocked) + TIMEOUT_GRACE {
+    pub(super) fn grant_grace(&mut self, limits: CallLimits, blocked: &BlockedTime, now: Instant) {
+        if self.grace_ends_at.is_none() && now > self.timeout_at(limits, blocked) + TIMEOUT_GRACE {
             self.grace_ends_at = Some(now + TIMEOUT_GRACE);
         }
     }
 
     /// Returns the error for a handler that is dropped at its timeout.
-    pub(super) fn timeout_error(&self, timeout: Duration) -> HandlerError {
+    pub(super) fn timeout_error(&self, limits: CallLimits) -> HandlerError {
+        let Some(timeout) = limits.handler_timeout else {
+            return HandlerError::stalled(format!(
+                "the handler was cancelled, because it had not returned within max.poll.interval.ms ({:?}), and will be retried. Set a \
+                 `handler_timeout` to end such calls sooner, or raise max.poll.interval.ms if they need this time",
+                limits.max_poll_interval
+            ));
+        };
+
         let text = format!("the handler timed out after {timeout:?}");
         match self.waits_for {
             WaitCause::Dependency => HandlerError::unavailable(text),
             WaitCause::OwnWork | WaitCause::Producer => HandlerError::retriable(text),
         }
     }
+}
+
+/// Returns the limit of each clock.
+pub(super) fn timeout_of(limits: CallLimits) -> Duration {
+    limits.handler_timeout.unwrap_or(limits.max_poll_interval)
 }

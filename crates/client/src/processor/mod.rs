@@ -28,12 +28,15 @@ mod scheduler;
 mod settings;
 #[cfg(feature = "opentelemetry")]
 mod span;
+mod status;
 mod task_pool;
 #[cfg(test)]
 mod tests;
 
-pub use batches::BatchProcessor;
+pub use batches::{Batch, BatchProcessor};
 pub use builder::Processor;
 pub use handler::HandlerError;
+pub use milena_core::consumer::processing::ProcessorState;
 pub use offset_tracker::{OffsetTracker, Ticket};
 pub use rules::{Backoff, Order};
+pub use status::ProcessorStatus;

@@ -1,11 +1,15 @@
-//! [`Readers`]: the consumer's side of a run. It has the partition readers, the commits in flight, the timer and the metrics.
+//! [`Readers`]: the consumer's side of a run. It has the partition readers, the commits in flight, the timer, the metrics and the
+//! watch.
 
-use std::future::pending;
+use std::future::{pending, ready};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use milena_core::consumer::processing::{ReaderAction, ReaderEvent, ReaderId, WorkCounts};
+use milena_core::consumer::processing::{
+    CallLimits, ProcessorWatch, ReaderAction, ReaderEvent, ReaderId, WorkCounts,
+};
 use milena_core::time::Instant;
 
 #[cfg(feature = "simulation")]
@@ -29,7 +33,10 @@ struct Reader {
 /// Dropping this lets other members begin, so the handlers must be dropped first.
 pub(super) struct Readers<'a> {
     pub(super) control: GroupControl,
-    /// While this call waits, the consumer counts as polling. So max.poll.interval.ms does not limit the handlers.
+    /// The loop tells it of each turn and each call. The member leaves its group if there was none for max.poll.interval.ms.
+    pub(super) watch: Arc<ProcessorWatch>,
+    /// The longest time for which the task may sleep.
+    check_interval: Duration,
     next_reader: Option<NextReader<'a>>,
     readers: Vec<Option<Reader>>,
     event_wakes: WakeQueue,
@@ -41,23 +48,40 @@ pub(super) struct Readers<'a> {
     pub(super) observer: ProcessorObserver,
 }
 
-fn next_reader(partitions: &mut Partitions) -> NextReader<'_> {
+/// Waits for the next reader, once `precondition` has succeeded.
+fn next_reader<'a>(
+    partitions: &'a mut Partitions,
+    precondition: impl Future<Output = Result<()>> + Send + 'a,
+) -> NextReader<'a> {
     Box::pin(async move {
-        let next = partitions.next().await;
+        let next = match precondition.await {
+            Ok(()) => partitions.next().await,
+            Err(error) => Err(error),
+        };
         (partitions, next)
     })
 }
 
 impl<'a> Readers<'a> {
-    pub(super) fn new(partitions: &'a mut Partitions) -> Self {
+    /// Begins a run. The consumer does not join its group before `start_check` has succeeded, and an error of that check ends the run.
+    pub(super) fn new(
+        partitions: &'a mut Partitions,
+        limits: CallLimits,
+        start_check: impl Future<Output = Result<()>> + Send + 'a,
+    ) -> Self {
         let (control, counts) = (partitions.control(), Arc::<Mutex<WorkCounts>>::default());
         let shared = Arc::clone(&counts);
         control.handle.consumer().client().metrics().set_extension(Box::new(move |metrics, labels, now| {
             shared.lock().unwrap_or_else(PoisonError::into_inner).add_to(metrics, labels, now);
         }));
+
+        let watch = Arc::clone(control.handle.processor_watch());
+        watch.begin_run(limits, control.clock.now());
         Self {
             control,
-            next_reader: Some(next_reader(partitions)),
+            watch,
+            check_interval: limits.check_interval(),
+            next_reader: Some(next_reader(partitions, start_check)),
             readers: Vec::new(),
             event_wakes: WakeQueue::default(),
             record_wakes: WakeQueue::default(),
@@ -88,7 +112,7 @@ impl<'a> Readers<'a> {
         {
             self.next_reader = None;
             let Ok(Some(reader)) = next else { return Some(ReaderEvent::Stop(next.map(drop))) };
-            self.next_reader = Some(next_reader(partitions));
+            self.next_reader = Some(next_reader(partitions, ready(Ok(()))));
             return Some(self.insert(reader));
         }
         while let Some(index) = self.event_wakes.next(cx) {
@@ -201,7 +225,10 @@ impl<'a> Readers<'a> {
 
     /// Wakes the task at this time. It uses the timer of the consumer's thread, which works with any executor. A timer that is too early
     /// only costs a turn.
+    ///
+    /// The task is woken regularly even if nothing is due, because the driver could not otherwise tell an idle task from one that cannot run.
     pub(super) fn wake_at(&mut self, cx: &mut Context<'_>, due_at: Instant) {
+        let due_at = due_at.min(self.now() + self.check_interval);
         if due_at < self.timer.as_ref().map_or(Instant::FAR_FUTURE, |(at, _)| *at) {
             let client = self.control.handle.consumer().client().clone();
             let timer = async move { client.until(due_at, pending()).await.unwrap_or(()) };
@@ -219,5 +246,10 @@ impl Drop for Readers<'_> {
         (0..self.readers.len()).for_each(|index| self.release(ReaderId(index)));
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         *counts = counts.totals();
+        drop(counts);
+
+        if !self.control.clock.process.is_forked() {
+            self.watch.end_run("the future of the run was dropped".to_owned(), self.now());
+        }
     }
 }

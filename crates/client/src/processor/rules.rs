@@ -1,10 +1,9 @@
 //! [`Rules`]: the settings of a processor.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::backoff::ExponentialBackoff;
-use milena_core::consumer::processing::{CommitRules, FailurePolicy};
+use milena_core::consumer::processing::{CallLimits, CommitRules, FailureRules};
 
 /// Which records run one after the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,10 +49,10 @@ impl Backoff {
         self
     }
 
-    pub(super) fn into_policy(self, dead_letter_topic: Option<Arc<str>>, seed: u64) -> FailurePolicy {
+    pub(super) fn pauses(self) -> ExponentialBackoff {
         let [first, max] =
             [self.first_pause, self.max_pause].map(|pause| pause.clamp(Self::PAUSE_MIN, Self::PAUSE_MAX));
-        FailurePolicy::new(ExponentialBackoff::new(first, max), self.attempts, dead_letter_topic, seed)
+        ExponentialBackoff::new(first, max)
     }
 }
 
@@ -69,9 +68,8 @@ pub(super) struct WaitingLimit {
 pub(super) struct Rules {
     pub(super) order: Order,
     pub(super) concurrency: usize,
-    pub(super) retry: Backoff,
-    pub(super) handler_timeout: Option<Duration>,
     pub(super) waiting_limit: WaitingLimit,
-    pub(super) dead_letter_topic: Option<Arc<str>>,
+    pub(super) failures: FailureRules,
+    pub(super) calls: CallLimits,
     pub(super) commits: CommitRules,
 }

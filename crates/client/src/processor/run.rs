@@ -1,11 +1,13 @@
 //! [`Run`]: connects a [`Scheduler`] with the readers of a consumer, the handlers and the clock.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::consumer::processing::ReaderId;
+use milena_core::cluster::TopicPartition;
+use milena_core::consumer::processing::{OffsetRange, ReaderId};
 use milena_core::time::Instant;
 use tokio::task::coop;
 
@@ -34,27 +36,32 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
     }
 
     /// Runs until all partitions are committed or given up, after `shutdown` or an error.
-    pub(super) async fn run(mut self, shutdown: impl Future, start: impl Fn(Task) -> F) -> Result<()> {
+    pub(super) async fn run(mut self, shutdown: impl Future, mut start: impl FnMut(Task) -> F) -> Result<()> {
         let mut shutdown = pin!(Some(shutdown));
-        poll_fn(|cx| {
-            while let Some(event) = self.readers.next_event(cx, shutdown.as_mut()) {
-                self.scheduler.handle_event(event, self.readers.now());
-            }
-            self.poll_turn(cx, &start)
-        })
-        .await
+        poll_fn(|cx| self.poll_turn(cx, shutdown.as_mut(), &mut start)).await
     }
 
-    fn poll_turn(&mut self, cx: &mut Context<'_>, start: &impl Fn(Task) -> F) -> Poll<Result<()>> {
-        let now = self.readers.now();
+    fn poll_turn(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut shutdown: Pin<&mut Option<impl Future>>,
+        start: &mut impl FnMut(Task) -> F,
+    ) -> Poll<Result<()>> {
+        self.handle_events(cx, shutdown.as_mut());
+        let began_at = self.readers.now();
+        self.readers.watch.note_turn(began_at);
         while let Some(id) = self.readers.next_with_records(cx) {
-            self.poll_records(id, now);
+            self.poll_records(id, began_at);
         }
+
         // The handlers of a lost partition must not be polled again.
-        let mut has_more = self.run_actions(cx, now);
+        let mut has_more = self.run_actions(cx, began_at);
         has_more |= self.poll_woken_tasks(cx);
-        let now = self.start_tasks(start);
-        let now = self.poll_overdue_tasks(now);
+        has_more |= self.catch_up(cx, shutdown.as_mut(), began_at);
+        self.start_tasks(start);
+        has_more |= self.catch_up(cx, shutdown.as_mut(), began_at);
+
+        let now = self.poll_overdue_tasks(self.readers.now());
         self.scheduler.advance(now);
         has_more |= self.run_actions(cx, now);
         self.readers.publish(self.scheduler.counts());
@@ -69,6 +76,30 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
             self.readers.wake_at(cx, self.scheduler.next_timeout(now));
         }
         Poll::Pending
+    }
+
+    fn handle_events(&mut self, cx: &mut Context<'_>, mut shutdown: Pin<&mut Option<impl Future>>) {
+        while let Some(event) = self.readers.next_event(cx, shutdown.as_mut()) {
+            self.scheduler.handle_event(event, self.readers.now());
+        }
+    }
+
+    /// Looks at the consumer again if handlers have held up this turn. Returns whether the actions need another turn.
+    ///
+    /// A handler may have blocked the thread for so long that the member has left its group. The rest of the turn would then start and
+    /// continue calls for partitions that already have another owner.
+    fn catch_up(
+        &mut self,
+        cx: &mut Context<'_>,
+        shutdown: Pin<&mut Option<impl Future>>,
+        turn_began_at: Instant,
+    ) -> bool {
+        let now = self.readers.now();
+        if now < turn_began_at + POLL_TIME_MAX {
+            return false;
+        }
+        self.handle_events(cx, shutdown);
+        self.run_actions(cx, now)
     }
 
     /// Returns whether the scheduler has got an event.
@@ -90,6 +121,7 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         let end_at = now + POLL_TIME_MAX;
         for _ in 0..POLLS_MAX {
             let Some(index) = self.tasks.next_woken(cx) else { return false };
+            self.readers.watch.begin_poll(index, now);
             let outcome = self.tasks.poll(index);
             now = self.note_poll(TaskId(index), outcome, now);
             // When tokio's budget is used up, the next handlers could not work, and would lose their places in the queue.
@@ -100,8 +132,7 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         true
     }
 
-    /// Returns the time afterwards.
-    fn start_tasks(&mut self, start: &impl Fn(Task) -> F) -> Instant {
+    fn start_tasks(&mut self, start: &mut impl FnMut(Task) -> F) {
         let mut now = self.readers.now();
         let end_at = now + POLL_TIME_MAX;
         for _ in 0..POLLS_MAX {
@@ -110,15 +141,21 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
                 break;
             }
             let Some((id, task)) = self.scheduler.next_task(now) else { break };
+
+            let record = task.record();
+            let partition = TopicPartition::new(Arc::clone(&record.topic), record.partition);
+            let range = OffsetRange { partition, first: record.offset, last: record.offset };
+            self.readers.watch.begin_call(id.0, [range], now);
+
             let outcome = self.tasks.start(id.0, start(task));
             now = self.note_poll(id, outcome, now);
         }
-        now
     }
 
     /// Returns the time afterwards.
     fn poll_overdue_tasks(&mut self, mut now: Instant) -> Instant {
         for id in self.scheduler.overdue_tasks(now) {
+            self.readers.watch.begin_poll(id.0, now);
             let poll = coop::unconstrained(poll_fn(|_| Poll::Ready(self.tasks.poll(id.0))));
             let polled = pin!(poll).poll(&mut Context::from_waker(Waker::noop()));
             if let Poll::Ready(outcome) = polled {
@@ -133,9 +170,14 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
     fn note_poll(&mut self, task: TaskId, outcome: Option<TaskOutcome>, began_at: Instant) -> Instant {
         let now = self.readers.now();
         let call_end = self.tasks.take_call_end(task.0);
-        self.scheduler.note_poll(task, &(began_at..now), call_end, self.tasks.wait_cause(task.0));
+        let waits_for = self.tasks.wait_cause(task.0);
+        self.scheduler.note_poll(task, &(began_at..now), call_end, waits_for);
+
         if let Some(outcome) = outcome {
+            self.readers.watch.end_call(task.0, now);
             self.scheduler.complete_task(task, outcome, now);
+        } else {
+            self.readers.watch.end_poll(task.0, waits_for, now);
         }
         now
     }
@@ -150,7 +192,10 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         while let Some(action) = self.scheduler.next_action() {
             match action {
                 Action::Poll(id) => has_more |= self.poll_records(id, now),
-                Action::Cancel(task) => self.tasks.cancel(task.0),
+                Action::Cancel(task) => {
+                    self.tasks.cancel(task.0);
+                    self.readers.watch.end_call(task.0, now);
+                }
                 Action::Store(id, position) => self.readers.store(id, position),
                 Action::Reader(action) => self.readers.run_action(cx, action),
             }

@@ -3,15 +3,16 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 
 use milena_core::consumer::processing::{
-    FailurePolicy, FailureStep, ReaderAction, ReaderEvent, ReaderId, ReaderSet, WorkCounts,
+    FailurePolicy, FailureStep, ProcessorWatch, ReaderAction, ReaderEvent, ReaderId, ReaderSet, WorkCounts,
 };
 use milena_core::time::Instant;
 
 use super::dead_letter::DeadLetter;
 use super::handler::HandlerError;
-use super::handler_timer::{BlockedTime, HandlerTimer};
+use super::handler_timer::{BlockedTime, HandlerTimer, timeout_of};
 use super::offset_window::Place;
 use super::partition_work::PartitionWork;
 use super::ready_queue::{CallKind, JobId, ReadyQueue};
@@ -30,6 +31,15 @@ pub(super) struct TaskId(pub(super) usize);
 pub(super) enum Task {
     Handle(ConsumerRecord),
     WriteDeadLetter(Box<DeadLetter>),
+}
+
+impl Task {
+    pub(super) fn record(&self) -> &ConsumerRecord {
+        match self {
+            Self::Handle(record) => record,
+            Self::WriteDeadLetter(letter) => &letter.record,
+        }
+    }
 }
 
 /// The result of a [`Task`].
@@ -67,7 +77,7 @@ struct RunningTask {
     job: JobId,
     /// None for the write of a dead letter.
     call: Option<CallKind>,
-    /// None if the task has no timeout.
+    /// None for the write of a dead letter, which the producer limits.
     timer: Option<HandlerTimer>,
     /// Whether the handler has called a dependency, or has waited for the producer.
     has_used_dependency: bool,
@@ -98,7 +108,7 @@ pub(super) struct Scheduler {
 
 /// Events of the partitions and of the run.
 impl Scheduler {
-    pub(super) fn new(rules: Rules, seed: u64) -> Self {
+    pub(super) fn new(rules: Rules, watch: Arc<ProcessorWatch>, seed: u64) -> Self {
         Self {
             readers: ReaderSet::new(rules.commits),
             queues: JobQueues {
@@ -112,7 +122,7 @@ impl Scheduler {
                 first_timeout_at: Instant::FAR_FUTURE,
             },
             actions: VecDeque::new(),
-            policy: rules.retry.into_policy(rules.dead_letter_topic.clone(), seed),
+            policy: FailurePolicy::new(rules.failures.clone(), watch, seed),
             totals: WorkCounts::default(),
             rules,
         }
@@ -209,7 +219,6 @@ impl Scheduler {
             let call = self.queues.ready.peek()?;
             let job = self.queues.ready.pop(call)?;
             if let Some(started) = self.start_task(job, Some(call.kind), now) {
-                self.policy.breaker.note_call(now);
                 return Some(started);
             }
         }
@@ -227,7 +236,10 @@ impl Scheduler {
         let job = work.window.get_mut(id.place)?;
         let record = job.record.clone();
         let task = match job.failures.dead_letter() {
-            None => Task::Handle(record),
+            None => {
+                self.policy.note_call(&mut job.failures, now);
+                Task::Handle(record)
+            }
             Some((attempts, message)) => {
                 let letter = DeadLetter { record, attempts, message: message.to_owned() };
                 Task::WriteDeadLetter(Box::new(letter))
@@ -239,10 +251,8 @@ impl Scheduler {
         if let Some(call) = call {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
-            if let Some(timeout) = self.rules.handler_timeout {
-                running.timer = Some(HandlerTimer::start(now, &self.tasks.blocked));
-                self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(now + timeout);
-            }
+            running.timer = Some(HandlerTimer::start(now, &self.tasks.blocked));
+            self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(now + timeout_of(self.rules.calls));
         }
         Some((TaskId(self.tasks.slots.insert(running)), task))
     }
@@ -259,11 +269,9 @@ impl Scheduler {
         let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
         let Some(task) = slots.get_mut(task.0) else { return blocked.note_poll(poll) };
         task.has_used_dependency |= call_end.is_some() || waits_for != WaitCause::OwnWork;
-        if let Some(timeout) = self.rules.handler_timeout
-            && let Some(timer) = &mut task.timer
-        {
+        if let Some(timer) = &mut task.timer {
             timer.note_poll(poll, call_end, waits_for, blocked);
-            *first_timeout_at = timer.timeout_at(timeout, blocked).min(*first_timeout_at);
+            *first_timeout_at = timer.timeout_at(self.rules.calls, blocked).min(*first_timeout_at);
         } else {
             blocked.note_poll(poll);
         }
@@ -286,6 +294,7 @@ impl Scheduler {
         match outcome {
             TaskOutcome::Handled(Ok(())) => {
                 self.totals.successes += 1;
+                self.policy.note_success();
                 if self.shows_end_of_outage(&task) {
                     self.policy.breaker.note_success();
                 }
@@ -364,14 +373,16 @@ impl Scheduler {
     pub(super) fn overdue_tasks(&mut self, now: Instant) -> Vec<TaskId> {
         let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
         let mut overdue = Vec::new();
-        let Some(timeout) = self.rules.handler_timeout.filter(|_| now >= *first_timeout_at) else {
+        if now < *first_timeout_at {
             return overdue;
-        };
+        }
+
+        let limits = self.rules.calls;
         for index in 0..slots.capacity() {
             let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(index) else { continue };
-            timer.check_silence(timeout, blocked, now);
-            if now >= timer.timeout_at(timeout, blocked) {
-                timer.grant_grace(timeout, blocked, now);
+            timer.check_silence(limits, blocked, now);
+            if now >= timer.timeout_at(limits, blocked) {
+                timer.grant_grace(limits, blocked, now);
                 overdue.push(TaskId(index));
             }
         }
@@ -379,21 +390,23 @@ impl Scheduler {
     }
 
     fn time_out_handlers(&mut self, now: Instant) {
-        let Some(timeout) = self.rules.handler_timeout.filter(|_| now >= self.tasks.first_timeout_at) else {
+        if now < self.tasks.first_timeout_at {
             return;
-        };
+        }
+
+        let limits = self.rules.calls;
         self.tasks.first_timeout_at = Instant::FAR_FUTURE;
         for id in (0..self.tasks.slots.capacity()).map(TaskId) {
             let Some(RunningTask { timer: Some(timer), .. }) = self.tasks.slots.get_mut(id.0) else {
                 continue;
             };
-            let timeout_at = timer.timeout_at(timeout, &self.tasks.blocked);
+            let timeout_at = timer.timeout_at(limits, &self.tasks.blocked);
             if now < timeout_at {
                 self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(timeout_at);
                 continue;
             }
             self.actions.push_back(Action::Cancel(id));
-            let error = timer.timeout_error(timeout);
+            let error = timer.timeout_error(limits);
             self.complete_task(id, TaskOutcome::Handled(Err(error)), now);
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::config::Acks;
-use milena_core::consumer::processing::CommitRules;
+use milena_core::consumer::processing::{CallLimits, CommitRules, FailureRules};
 
 use super::dead_letter::{DeadLetter, DeadLetterTopic};
 #[cfg(feature = "simulation")]
@@ -15,6 +15,7 @@ use crate::consumer::group::{GroupControl, Partitions};
 use crate::error::{Error, Result};
 
 const RETRY: Backoff = Backoff::exponential(Duration::from_millis(100));
+const DEAD_LETTERS_IN_A_ROW: u32 = 100;
 /// The default drain timeout. Together with the next two timeouts, it fits into the 30 s that Kubernetes allows for a shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,6 +29,7 @@ pub(super) struct HandlerSettings {
     pub(super) retry: Backoff,
     pub(super) handler_timeout: Option<Duration>,
     pub(super) dead_letters: Option<DeadLetterTopic>,
+    pub(super) max_dead_letters_in_a_row: Option<u32>,
     pub(super) drain_timeout: Option<Duration>,
     #[cfg(feature = "simulation")]
     pub(super) observer: ProcessorObserver,
@@ -39,6 +41,7 @@ impl HandlerSettings {
             retry: RETRY,
             handler_timeout: None,
             dead_letters: None,
+            max_dead_letters_in_a_row: Some(DEAD_LETTERS_IN_A_ROW),
             drain_timeout: None,
             #[cfg(feature = "simulation")]
             observer: ProcessorObserver::default(),
@@ -52,6 +55,7 @@ impl HandlerSettings {
         let own = [
             ("attempts", self.retry.attempts == 0),
             ("handler_timeout", self.handler_timeout == Some(Duration::ZERO)),
+            ("max_dead_letters_in_a_row", self.max_dead_letters_in_a_row == Some(0)),
         ];
         let mut zeros = limits.iter().map(|(name, limit)| (*name, *limit == 0)).chain(own);
         if let Some((name, _)) = zeros.find(|(_, is_zero)| *is_zero) {
@@ -77,13 +81,32 @@ impl HandlerSettings {
         })
     }
 
-    pub(super) fn dead_letter_topic(&self) -> Option<Arc<str>> {
-        self.dead_letters.as_ref().map(|topic| Arc::clone(&topic.name))
+    pub(super) fn failure_rules(&self) -> FailureRules {
+        FailureRules {
+            backoff: self.retry.pauses(),
+            attempts: self.retry.attempts,
+            dead_letter_topic: self.dead_letters.as_ref().map(|topic| Arc::clone(&topic.name)),
+            max_dead_letters_in_a_row: self.max_dead_letters_in_a_row,
+        }
     }
 
-    pub(super) fn readers<'a>(&self, partitions: &'a mut Partitions) -> Readers<'a> {
+    pub(super) fn call_limits(&self, control: &GroupControl) -> CallLimits {
+        let max_poll_interval = control.handle.config().max_poll_interval;
+        CallLimits { handler_timeout: self.handler_timeout, max_poll_interval }
+    }
+
+    /// Begins the run. The consumer joins its group only after the dead-letter topic is checked. An instance that cannot write its dead
+    /// letters then never becomes ready, so a rolling deployment stops before it has replaced the working instances.
+    pub(super) fn readers<'a>(&'a self, partitions: &'a mut Partitions) -> Readers<'a> {
+        let limits = self.call_limits(&partitions.control());
+        let start_check = async {
+            match &self.dead_letters {
+                Some(topic) => topic.check().await,
+                None => Ok(()),
+            }
+        };
         #[cfg_attr(not(feature = "simulation"), expect(unused_mut, reason = "only a simulation changes it"))]
-        let mut readers = Readers::new(partitions);
+        let mut readers = Readers::new(partitions, limits, start_check);
         #[cfg(feature = "simulation")]
         {
             readers.observer = self.observer.clone();
@@ -104,9 +127,16 @@ impl HandlerSettings {
     }
 }
 
-/// Closes the consumer after a run. The run has waited for its last commits, and has their result. With auto-commit, the close only repeats
-/// them.
-pub(super) async fn close(partitions: Partitions) {
+/// Shows the result of a run to the probes, and closes the consumer. The run has waited for its last commits, and has their result. With
+/// auto-commit, the close only repeats them.
+pub(super) async fn close(partitions: Partitions, result: &Result<()>) {
+    let reason = match result {
+        Ok(()) => "the run has ended".to_owned(),
+        Err(error) => format!("the run has failed: {error}"),
+    };
+    let control = partitions.control();
+    control.handle.processor_watch().end_run(reason, control.clock.now());
+
     if let Err(error) = partitions.close(CLOSE_TIMEOUT).await {
         tracing::warn!(%error, "the processor may not have left its group");
     }

@@ -91,7 +91,13 @@ pub(super) struct HandlerSpan {
 }
 
 impl HandlerSpan {
-    /// Runs a handler with this span as the current one.
+    /// Runs the closure of a handler with this span as the current one.
+    pub(super) fn in_scope<T>(&self, call: impl FnOnce() -> T) -> T {
+        let _guard = self.context.clone().attach();
+        call()
+    }
+
+    /// Runs the future of a handler with this span as the current one.
     pub(super) async fn around(
         mut self,
         call: impl Future<Output = Result<(), HandlerError>>,

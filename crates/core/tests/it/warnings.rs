@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use milena_core::backoff::ExponentialBackoff;
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::processing::{FailureHistory, FailureOrigin, FailurePolicy, FailureStep};
+use milena_core::consumer::processing::{
+    FailureHistory, FailureOrigin, FailurePolicy, FailureRules, FailureStep,
+};
 use milena_core::consumer::share::{ShareConfig, ShareEngine};
 use milena_core::consumer::{ConsumerConfig, ConsumerEngine, StartAt};
 use milena_core::error::Error;
@@ -69,7 +71,7 @@ fn reader(fault: impl FnOnce(&mut Peer)) -> Stuck {
     consumer(1, StartAt::Offset(0), fault)
 }
 
-fn refuse_partitions(peer: &mut Peer, error_code: ErrorCode) {
+pub(crate) fn refuse_partitions(peer: &mut Peer, error_code: ErrorCode) {
     peer.script(ApiKey::Fetch, move |request, _| {
         let topics = request.decode::<FetchRequest>().topics.into_iter().map(|topic| {
             let refused =
@@ -125,7 +127,13 @@ fn initializing(code: ErrorCode) -> Stuck {
 /// A record whose handler always fails. With a limit of attempts, its dead letter cannot be written either.
 fn processing(attempts: u32) -> Stuck {
     let backoff = ExponentialBackoff::new(ms(100), secs(1));
-    let mut policy = FailurePolicy::new(backoff, attempts, Some("dead".into()), 7);
+    let rules = FailureRules {
+        backoff,
+        attempts,
+        dead_letter_topic: Some("dead".into()),
+        max_dead_letters_in_a_row: None,
+    };
+    let mut policy = FailurePolicy::new(rules, Default::default(), 7);
     let (mut history, mut now, mut retry_at) = (FailureHistory::default(), START, START);
     Box::new(move |time| {
         now += time;

@@ -23,6 +23,7 @@ const SHUTDOWN_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 const OUTAGES_IN_A_ROW: usize = 20;
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
+const OUTAGE_PROBE_DELAY: Duration = Duration::from_secs(1);
 const ADDED_HEADERS: [&str; 7] =
     ["topic", "partition", "offset", "group", "delivery.count", "message", "copy"];
 
@@ -91,8 +92,14 @@ struct Work {
     calls: u32,
     /// The calls that have used no attempt.
     outages: u32,
+    /// When the first of its current outages was.
+    unavailable_since: Option<Duration>,
+    /// When its last call has begun, and how often a success had lifted the limit of dead letters by then.
+    called_at: Duration,
+    limit_lifts: u32,
     /// When its last call has begun its own work.
     own_work_since: Duration,
+    has_used_dependency: bool,
     progress: Progress,
     /// Whether its offset was committable before the record came, as after a seek back. Such a commit may still be on its way.
     is_covered: bool,
@@ -127,6 +134,10 @@ struct ReaderSession {
     is_limited: bool,
     has_jumped: bool,
     lost_at: Option<Duration>,
+    /// Whether the member must have left its group, because the thread was blocked for too long.
+    is_overdue: bool,
+    /// The total time for which the thread was blocked.
+    blocked_for: Duration,
     is_released: bool,
     /// Set while an untried record certainly waits only for a slot. It has the partitions that have started one ahead of it.
     overtaken_by: Option<BTreeSet<Partition>>,
@@ -162,6 +173,12 @@ impl ReaderSession {
             && self.admitted(rules).any(|(work, is_first)| is_first && is_due(work.progress))
     }
 
+    /// A drain and its commit may take half of max.poll.interval.ms, and an idle task may have slept for a second before it was blocked.
+    fn was_blocked_too_long(&self, rules: &ProcessorRules) -> bool {
+        !self.blocked_for.is_zero()
+            && self.blocked_for + Duration::from_secs(1) >= rules.max_poll_interval / 2
+    }
+
     fn is_first_of_lane(&self, index: usize) -> bool {
         let lane = self.window[index].lane;
         lane.is_none() || !self.window.range(..index).any(|work| work.lane == lane && work.is_unfinished())
@@ -173,6 +190,19 @@ impl ReaderSession {
             self.finished_until = Some(work.offset + 1);
             self.covered_until = self.covered_until.max(work.offset + 1);
         }
+    }
+}
+
+/// The dead letters that were decided since the last success, and how often a success has come at their limit.
+#[derive(Default)]
+struct DeadLetterLimit {
+    in_a_row: u32,
+    lifts: u32,
+}
+
+impl DeadLetterLimit {
+    fn is_reached(&self, rules: &ProcessorRules) -> bool {
+        rules.max_dead_letters_in_a_row.is_some_and(|limit| self.in_a_row >= limit)
     }
 }
 
@@ -193,9 +223,11 @@ struct Model<'a> {
     /// so the breaker's own count lies between the two.
     outages_in_a_row: usize,
     certain_outages_in_a_row: usize,
+    dead_letter_limit: DeadLetterLimit,
     gave_up_at: Option<Duration>,
     is_stopping: bool,
     is_aborted: bool,
+    is_blocked: bool,
     has_violation: bool,
 }
 
@@ -219,9 +251,11 @@ impl<'a> Model<'a> {
             started_at: Duration::ZERO,
             outages_in_a_row: 0,
             certain_outages_in_a_row: 0,
+            dead_letter_limit: DeadLetterLimit::default(),
             gave_up_at: None,
             is_stopping: false,
             is_aborted: false,
+            is_blocked: false,
             has_violation: false,
         }
     }
@@ -292,7 +326,11 @@ impl<'a> Model<'a> {
                     first_started_at: None,
                     calls: 0,
                     outages: 0,
+                    unavailable_since: None,
+                    called_at: at,
+                    limit_lifts: 0,
                     own_work_since: at,
+                    has_used_dependency: false,
                     progress: Progress::Waiting,
                     is_covered: offset < session.covered_until,
                 });
@@ -301,6 +339,7 @@ impl<'a> Model<'a> {
             WorkStep::DependencyAnswered(returned) => {
                 let (session, index) = self.find(partition, returned)?;
                 session.window[index].own_work_since = at;
+                session.window[index].has_used_dependency = true;
             }
             WorkStep::Ended(returned, end) => return self.end(event, returned, end),
             WorkStep::Acknowledged => self.acknowledgements += 1,
@@ -317,6 +356,8 @@ impl<'a> Model<'a> {
                     // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
                     let excuse = if self.history.group.protocols.len() > 1 {
                         Excuse::GroupRecreated
+                    } else if session.was_blocked_too_long(&rules) {
+                        Excuse::BlockedThread
                     } else {
                         ensure(rules.has_short_rebalance_timeout, "lost a partition in a healthy cluster")?;
                         Excuse::ShortRebalanceTimeout
@@ -329,6 +370,14 @@ impl<'a> Model<'a> {
                 for session in self.sessions.values_mut().filter(|session| session.draining_since.is_none()) {
                     // After the error of a poll, the records before it are finished too.
                     (session.draining_since, session.is_limited) = (Some(at), step == WorkStep::Shutdown);
+                }
+            }
+            WorkStep::Blocked => self.is_blocked = true,
+            WorkStep::Unblocked { after, is_overdue } => {
+                self.is_blocked = false;
+                for session in self.sessions.values_mut() {
+                    session.blocked_for += after;
+                    session.is_overdue |= is_overdue;
                 }
             }
             WorkStep::Aborted => self.is_aborted = true,
@@ -386,8 +435,10 @@ impl<'a> Model<'a> {
         let is_probe_due = event.at + SLACK >= self.started_at + PROBE_INTERVAL;
         let is_breaker_open = self.certain_outages_in_a_row >= OUTAGES_IN_A_ROW;
         ensure(!is_breaker_open || is_probe_due, "called too often while the circuit breaker was open")?;
+        let limit_lifts = self.dead_letter_limit.lifts;
         let (session, index) = self.find(event.partition, returned)?;
         ensure(session.lost_at.is_none(), "started after the loss of its partition")?;
+        ensure(!session.is_overdue, "continued with a partition after its thread was blocked for too long")?;
         ensure(session.is_first_of_lane(index), "started out of order")?;
         ensure(session.is_within_bounds(index, &rules), "started beyond its bound")?;
         ensure(
@@ -403,6 +454,8 @@ impl<'a> Model<'a> {
             _ => return Err("called too often"),
         }
         work.calls += 1;
+        work.called_at = event.at;
+        work.limit_lifts = limit_lifts;
         work.own_work_since = event.at;
         let is_retry = work.calls > 1;
         self.counts.retries += usize::from(is_retry);
@@ -455,25 +508,49 @@ impl<'a> Model<'a> {
             CallEnd::DroppedInDependency => {}
             _ => self.certain_outages_in_a_row = 0,
         }
+        let is_at_limit = self.dead_letter_limit.is_reached(&rules);
+        let limit_lifts = self.dead_letter_limit.lifts;
+
         let (session, index) = self.find(event.partition, returned)?;
         let is_drain_over = session.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
-        let may_be_cancelled = is_aborted || session.lost_at.is_some() || is_drain_over;
+        let is_gone = is_aborted || session.lost_at.is_some();
+        let may_be_cancelled = is_gone || is_drain_over;
         let work = &mut session.window[index];
         ensure(work.is_running(), "ended without a start")?;
-        let timeout_at = rules.handler_timeout.map(|timeout| work.own_work_since + timeout);
-        ensure(rules.may_freeze || timeout_at.is_none_or(|due| at <= due + SLACK), "ran beyond its timeout")?;
+        let timeout_at = match rules.handler_timeout {
+            Some(timeout) => work.own_work_since + timeout,
+            None => work.called_at + rules.max_poll_interval,
+        };
+        ensure(rules.may_freeze || at <= timeout_at + SLACK, "ran beyond its timeout")?;
+
+        let is_outage = match end {
+            CallEnd::Unavailable | CallEnd::DroppedInDependency => true,
+            CallEnd::Dropped if rules.handler_timeout.is_none() => true,
+            _ => is_at_limit || work.limit_lifts != limit_lifts,
+        };
+        let unavailable_since = work.unavailable_since.take();
         work.progress = match end {
             CallEnd::Succeeded => {
+                // A first call without a dependency closes the circuit breaker only if no retry waits (behaviour processor_15).
+                let closes_breaker = work.has_used_dependency || work.calls > 1;
                 session.finish(index);
-                self.outages_in_a_row = 0;
+                let mut unfinished = self.sessions.values().flat_map(ReaderSession::unfinished);
+                if closes_breaker || unfinished.all(|work| work.calls == u32::from(work.is_running())) {
+                    self.outages_in_a_row = 0;
+                }
+                self.dead_letter_limit =
+                    DeadLetterLimit { in_a_row: 0, lifts: limit_lifts + u32::from(is_at_limit) };
                 return Ok(());
             }
-            CallEnd::Dropped | CallEnd::DroppedInDependency if timeout_at.is_none_or(|due| at < due) => {
+            CallEnd::Dropped | CallEnd::DroppedInDependency if at < timeout_at => {
                 ensure(may_be_cancelled, "dropped a handler without a reason")?;
                 Progress::Cancelled
             }
-            CallEnd::Unavailable | CallEnd::DroppedInDependency => {
+            // A loss comes before a timeout, and so does the end of a drain if the timeout is noticed late.
+            CallEnd::Dropped if is_gone || (is_drain_over && at > timeout_at + SLACK) => Progress::Cancelled,
+            _ if is_outage => {
                 work.outages += 1;
+                work.unavailable_since = unavailable_since.or(Some(at));
                 work.progress = Progress::UnavailableUntil(at + rules.pause.min(OUTAGE_BACKOFF_MAX));
                 self.outages_in_a_row += 1;
                 return Ok(());
@@ -483,12 +560,15 @@ impl<'a> Model<'a> {
             }
             _ => Progress::Exhausted { is_certain: end != CallEnd::Dropped || !may_be_cancelled },
         };
-        if let Progress::Exhausted { is_certain } = work.progress
-            && !rules.has_dead_letters
-        {
-            let offset = work.offset;
-            *self.given_up.entry((event.partition, offset)).or_default() |= is_certain;
-            self.gave_up_at = Some(at);
+
+        let offset = work.offset;
+        if let Progress::Exhausted { is_certain } = work.progress {
+            if rules.has_dead_letters {
+                self.dead_letter_limit.in_a_row += 1;
+            } else {
+                *self.given_up.entry((event.partition, offset)).or_default() |= is_certain;
+                self.gave_up_at = Some(at);
+            }
         }
         Ok(())
     }
@@ -581,7 +661,7 @@ impl<'a> Model<'a> {
         }
         // The circuit breaker may hold a call back, but only for one interval after another call.
         let is_probe_due = at > self.started_at + PROBE_INTERVAL + SLACK;
-        if self.is_aborted || self.outages_in_a_row >= OUTAGES_IN_A_ROW && !is_probe_due {
+        if self.is_aborted || self.is_blocked || self.outages_in_a_row >= OUTAGES_IN_A_ROW && !is_probe_due {
             return Ok(());
         }
         let is_due = |progress| match progress {
@@ -603,6 +683,13 @@ impl<'a> Model<'a> {
         let counted = |of: WorkMetrics| (of.in_work, of.retries, of.dead_letters);
         ensure(counted(measured) == counted(self.counts), "wrong counts in the metrics")?;
         let sessions = || self.sessions.values().filter(|session| !session.is_released);
+        let has_waited_long = |work: &Work| {
+            work.progress == Progress::NotWritten
+                || work.unavailable_since.is_some_and(|since| at > since + OUTAGE_PROBE_DELAY + SLACK)
+        };
+        let is_held_up = sessions().flat_map(ReaderSession::unfinished).any(has_waited_long);
+        ensure(!(is_held_up && measured.is_ready), "was ready although a record waited for a dependency")?;
+
         let waiting = sessions().flat_map(ReaderSession::unfinished).count() - self.counts.in_work;
         let is_all_admitted = |session: &ReaderSession| {
             session.draining_since.is_none()

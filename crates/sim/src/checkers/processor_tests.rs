@@ -30,9 +30,11 @@ fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32
         attempts: 2,
         pause: second,
         handler_timeout: None,
+        max_poll_interval: second * 300,
         waiting_records: 3,
         waiting_bytes: 100,
         has_dead_letters: false,
+        max_dead_letters_in_a_row: None,
         drain_timeout: second * 10,
         commit_timeout: second,
         is_healthy,
@@ -102,6 +104,20 @@ fn each_broken_promise_is_found() {
         (
             "the dead letter is missing, or has wrong content",
             vec![refused, vec![work(Acknowledged), work(Written(first, 0))]],
+        ),
+        (
+            "continued with a partition after its thread was blocked for too long",
+            vec![
+                vec![work(WorkStep::Unblocked { after: Duration::from_mins(6), is_overdue: true })],
+                done(first),
+            ],
+        ),
+        (
+            "was ready although a record waited for a dependency",
+            vec![
+                call(first, CallEnd::Unavailable),
+                vec![(2_000, Step::Work(WorkStep::Measured(WorkMetrics { is_ready: true, ..waiting })))],
+            ],
         ),
         ("wrong counts in the metrics", vec![measured(WorkMetrics { retries: 1, ..waiting })]),
         ("wrong number of waiting records in the metrics", vec![measured(WorkMetrics::default())]),

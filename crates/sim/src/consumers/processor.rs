@@ -3,12 +3,15 @@
 //! The processor may have a batch handler instead. That one checks its batches itself, and records which records it has finished.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
-use milena::consumer::GroupControl;
+use milena::consumer::{GroupControl, WithoutCommits};
 use milena::processor::observer::{ProcessorEvent, ProcessorObserver};
-use milena::processor::{Backoff, BatchProcessor, HandlerError, Processor};
+use milena::processor::{Backoff, Batch, BatchProcessor, HandlerError, Processor, ProcessorState};
 use milena::producer::{ProducerInterceptor, RecordInfo, RecordMetadata};
 use milena::{
     ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Result, TopicPartition,
@@ -33,6 +36,8 @@ use crate::{note, process};
 
 /// The time until a program that has failed starts again. Meanwhile, the error explains why it has no partitions.
 const RESTART_PAUSE: Duration = Duration::from_secs(7);
+/// The time that the driver gets to notice that max.poll.interval.ms is over.
+const LEAVE_SLACK: Duration = Duration::from_millis(10);
 
 pub(super) async fn create_dead_letter_topic(sim: Arc<Sim>) {
     let mut settings = DrawnSettings::default();
@@ -60,6 +65,11 @@ struct Service {
     has_reported_stop: Mutex<bool>,
     /// The only record of a batch handler's last call, once that call has got past the database. No other may become a dead letter.
     blamed: Mutex<Option<EventId>>,
+    /// The dead letters of a batch handler since its last success.
+    dead_letters_in_a_row: Mutex<u32>,
+    /// When the running calls began, and whether a call or a block of the thread has come close to max.poll.interval.ms.
+    running_since: Mutex<Vec<Instant>>,
+    has_stalled: Mutex<bool>,
     started_at: Instant,
 }
 
@@ -77,20 +87,27 @@ pub(super) async fn run(
     cancelled: oneshot::Receiver<()>,
 ) {
     process::spawn(Control::Member(consumer.control()).operate(Arc::clone(program)));
-    let measuring = process::spawn(measure(Arc::clone(program), consumer.control()));
-    let (windows, has_reported_stop, blamed) = Default::default();
     let service = Arc::new(Service {
         program: Arc::clone(program),
         plan,
-        windows,
-        has_reported_stop,
-        blamed,
+        windows: Mutex::default(),
+        has_reported_stop: Mutex::default(),
+        blamed: Mutex::default(),
+        dead_letters_in_a_row: Mutex::default(),
+        running_since: Mutex::default(),
+        has_stalled: Mutex::default(),
         started_at: Instant::now(),
     });
     let processor = match service.configure(consumer) {
         Ok(processor) => processor,
         Err(error) => return program.note_error(&error),
     };
+    let control = match &processor {
+        AnyProcessor::Records(processor) => processor.control(),
+        AnyProcessor::Batches(processor, _) => processor.control(),
+    };
+    let measuring = process::spawn(measure(Arc::clone(&service), control.clone()));
+
     let mut stable_since = None;
     let shutdown = async {
         let mut order = orders.recv().await;
@@ -111,17 +128,14 @@ pub(super) async fn run(
                 processor.run_until(shutdown, |record| service.handle(record)).await
             }
             AnyProcessor::Batches(processor, plan) => {
-                let service = Arc::clone(&service);
-                processor
-                    .run_until(shutdown, async move |records| service.handle_batch(plan, records).await)
-                    .await
+                Box::pin(processor.run_until(shutdown, |batch| service.handle_batch(plan, batch))).await
             }
         }
     };
     let result = tokio::select! {
         biased;
         () = abort => None,
-        result = run => Some(result),
+        result = service.run_unless_blocked(Box::pin(run), &control) => Some(result),
     };
     measuring.abort();
     match result {
@@ -141,9 +155,22 @@ pub(super) async fn run(
     }
 }
 
-async fn measure(program: Arc<Program>, control: GroupControl) {
+async fn measure(service: Arc<Service>, control: GroupControl<WithoutCommits>) {
+    let program = &service.program;
     while program.sim.phase() == Phase::Running {
         sleep(ms(1) + program.up_to(secs(4))).await;
+        let status = control.status();
+        match status.state {
+            ProcessorState::Stuck if !service.may_be_stuck() => {
+                program.report(&format!("a false alarm: {status}"));
+            }
+            ProcessorState::Stuck => program.sim.visit("a processor was stuck"),
+            _ if status.reason.contains("max_dead_letters_in_a_row") => {
+                program.sim.visit("a processor waited at its limit of dead letters");
+            }
+            _ => {}
+        }
+
         let metrics = control.metrics();
         let value = |name| metrics.get(name).unwrap_or_default();
         if value("circuit-breaker-open") > 0.0 {
@@ -155,6 +182,7 @@ async fn measure(program: Arc<Program>, control: GroupControl) {
             retries: value("retries-total") as usize,
             dead_letters: value("dead-letters-total") as usize,
             oldest_age: Duration::from_secs_f64(value("oldest-record-age-ms") / 1e3),
+            is_ready: status.is_ready(),
         };
         program.record(NO_PARTITION, Step::Work(WorkStep::Measured(measured)));
     }
@@ -196,6 +224,108 @@ impl Drop for Call<'_> {
     }
 }
 
+/// Measures a call of either kind of handler.
+struct CallTimer<'a> {
+    service: &'a Service,
+    began_at: Instant,
+}
+
+impl<'a> CallTimer<'a> {
+    fn start(service: &'a Service) -> Self {
+        let began_at = Instant::now();
+        service.running_since.lock().push(began_at);
+        Self { service, began_at }
+    }
+}
+
+impl Drop for CallTimer<'_> {
+    fn drop(&mut self) {
+        let Self { service, began_at } = *self;
+        if service.program.sim.phase() == Phase::Over {
+            return;
+        }
+        let mut running = service.running_since.lock();
+        if let Some(index) = running.iter().position(|other| *other == began_at) {
+            running.swap_remove(index);
+        }
+
+        let duration = began_at.elapsed();
+        *service.has_stalled.lock() |= duration + LEAVE_SLACK >= service.max_poll_interval();
+        let is_limited = service.plan.handler_timeout.is_none() && !service.may_freeze();
+        if is_limited && duration > service.max_poll_interval() + LEAVE_SLACK {
+            service.program.report(&format!("a call ran for {duration:?}, beyond max.poll.interval.ms"));
+        }
+    }
+}
+
+/// Stalls.
+impl Service {
+    fn may_freeze(&self) -> bool {
+        let consumers = &self.program.sim.plan.consumers;
+        consumers.has(UsagePattern::Freezes)
+            || (self.plan.blocks_thread && consumers.has(UsagePattern::Stalls))
+    }
+
+    /// Whether anything has happened that allows the status `Stuck`.
+    fn may_be_stuck(&self) -> bool {
+        let is_overdue = |since: &Instant| since.elapsed() + LEAVE_SLACK >= self.max_poll_interval();
+        let has_frozen = self.program.pending_faults.lock().freezes > 0;
+        // Timers count whole milliseconds, so even an idle task can miss an interval of that length.
+        let is_interval_tiny = self.max_poll_interval() <= LEAVE_SLACK;
+        has_frozen
+            || is_interval_tiny
+            || *self.has_stalled.lock()
+            || self.running_since.lock().iter().any(is_overdue)
+    }
+
+    /// Polls the run, except during the stalls of a program that blocks its thread. The client's own thread continues meanwhile.
+    async fn run_unless_blocked<T>(
+        &self,
+        run: impl Future<Output = T>,
+        control: &GroupControl<WithoutCommits>,
+    ) -> T {
+        let mut run = pin!(run);
+        let faults = &self.program.pending_faults;
+        let mut polled_at = Instant::now();
+        loop {
+            let next = poll_fn(|cx| {
+                let stall = faults.lock().stall.take_if(|_| self.plan.blocks_thread);
+                match stall {
+                    Some(stall) => Poll::Ready(Err(stall)),
+                    None => {
+                        polled_at = Instant::now();
+                        run.as_mut().poll(cx).map(Ok)
+                    }
+                }
+            });
+            let stall = match next.await {
+                Ok(output) => return output,
+                Err(stall) => stall,
+            };
+
+            // The task may have slept before the stall began, or one stall may follow another.
+            *self.has_stalled.lock() |= polled_at.elapsed() + stall + LEAVE_SLACK >= self.max_poll_interval();
+            let freezes = faults.lock().freezes;
+            self.record(NO_PARTITION, WorkStep::Blocked);
+            sleep(stall).await;
+
+            let has_driver_run = faults.lock().freezes == freezes;
+            let is_overdue = stall > self.max_poll_interval() + LEAVE_SLACK && has_driver_run;
+            self.record(NO_PARTITION, WorkStep::Unblocked { after: stall, is_overdue });
+            if is_overdue {
+                self.program.sim.visit("a processor blocked its thread beyond max.poll.interval.ms");
+                let status = control.status();
+                if status.is_live()
+                    || !control.assignment().is_empty() && self.program.sim.phase() != Phase::Over
+                {
+                    self.program
+                        .report(&format!("kept its partitions or stayed live while blocked: {status}"));
+                }
+            }
+        }
+    }
+}
+
 impl Service {
     fn record(&self, partition: Partition, step: WorkStep) -> EventId {
         self.program.record(partition, Step::Work(step))
@@ -228,14 +358,16 @@ impl Service {
             attempts: plan.attempts,
             pause: plan.pause,
             handler_timeout: plan.handler_timeout,
+            max_poll_interval: self.max_poll_interval(),
             waiting_records: plan.waiting_records,
             waiting_bytes: plan.waiting_bytes,
             has_dead_letters: plan.has_dead_letters,
+            max_dead_letters_in_a_row: plan.max_dead_letters_in_a_row,
             drain_timeout: (self.max_poll_interval() / 3).min(secs(10)) * plan.drain_percent / 100,
             commit_timeout: (self.max_poll_interval() / 6).min(secs(10)),
             is_healthy: !program.sim.plan.has_faults && !is_extreme,
             has_short_rebalance_timeout: self.has_short_rebalance_timeout(),
-            may_freeze: program.sim.plan.consumers.has(UsagePattern::Freezes),
+            may_freeze: self.may_freeze(),
             has_batches: plan.batches.is_some(),
         };
         program.with_state(|state| state.processor = Some(rules));
@@ -245,8 +377,11 @@ impl Service {
         // Both builders have these methods.
         macro_rules! with_common_settings {
             ($processor:expr) => {{
-                let mut processor =
-                    $processor.retry(retry).drain_timeout(rules.drain_timeout).observer(observer);
+                let mut processor = $processor
+                    .retry(retry)
+                    .max_dead_letters_in_a_row(plan.max_dead_letters_in_a_row)
+                    .drain_timeout(rules.drain_timeout)
+                    .observer(observer);
                 if let Some(timeout) = plan.handler_timeout {
                     processor = processor.handler_timeout(timeout);
                 }
@@ -361,6 +496,13 @@ impl Service {
         }
         if is_written {
             self.program.sim.visit("a processor wrote a dead letter");
+            if self.plan.batches.is_some() {
+                let mut in_a_row = self.dead_letters_in_a_row.lock();
+                *in_a_row += 1;
+                if self.plan.max_dead_letters_in_a_row.is_some_and(|limit| *in_a_row > limit) {
+                    self.program.report("wrote more dead letters in a row than its limit");
+                }
+            }
             self.record(partition, WorkStep::Written(returned, InputId::of(record).digest));
             self.finish(partition, returned);
         } else {
@@ -373,12 +515,12 @@ impl Service {
         let Self { program, plan, .. } = self;
         let Some((partition, returned)) = self.find(&record) else { return Ok(()) };
         self.record(partition, WorkStep::Started(returned));
+        let _timer = CallTimer::start(self);
         let mut call = Call { service: self, partition, returned, end: CallEnd::Dropped };
         if let Some(database) = plan.database {
             call.end = CallEnd::DroppedInDependency;
-            milena::dependency(self.query(database, &record))
-                .await
-                .inspect_err(|_| call.end = CallEnd::Unavailable)?;
+            let failure = if database.blames_records { CallEnd::Refused } else { CallEnd::Unavailable };
+            milena::dependency(self.query(database, &record)).await.inspect_err(|_| call.end = failure)?;
             call.end = CallEnd::Dropped;
             self.record(partition, WorkStep::DependencyAnswered(returned));
         }
@@ -405,19 +547,21 @@ impl Service {
         }
     }
 
-    async fn handle_batch(&self, limits: BatchPlan, records: &[ConsumerRecord]) -> Result<(), HandlerError> {
+    async fn handle_batch(&self, limits: BatchPlan, records: Batch) -> Result<(), HandlerError> {
         let Self { program, plan, .. } = self;
+        let _timer = CallTimer::start(self);
         if !(1..=limits.max_records).contains(&records.len()) {
             program.report(&format!("called a batch handler with {} records", records.len()));
         }
-        let batch = self.find_batch(records);
+        let batch = self.find_batch(&records);
+        let only_record = if let [(_, returned)] = batch[..] { Some(returned) } else { None };
         *self.blamed.lock() = None;
         if let (Some(database), Some(record)) = (plan.database, records.first()) {
-            milena::dependency(self.query(database, record)).await?;
+            let answer = milena::dependency(self.query(database, record)).await;
+            answer.inspect_err(|_| *self.blamed.lock() = only_record.filter(|_| database.blames_records))?;
         }
-        if let [(_, returned)] = batch[..] {
-            *self.blamed.lock() = Some(returned);
-        }
+        *self.blamed.lock() = only_record;
+
         let is_running = program.sim.phase() == Phase::Running;
         if is_running && !plan.work_time.is_zero() {
             sleep(program.up_to(plan.work_time)).await;
@@ -425,16 +569,26 @@ impl Service {
         // A record is bad in every call that has it, so that halving can find it.
         let hashes =
             batch.iter().map(|(_, returned)| content_hash(Some(&(*returned as u64).to_be_bytes()), None, []));
-        let fault = hashes.filter(|hash| is_running && hash % 1_000 < plan.faults_per_mille).min();
-        match (program.work().await, fault.map(|hash| hash / 1_000 % 4)) {
+        let is_bad = |(hash, _): &(u64, _)| is_running && hash % 1_000 < plan.faults_per_mille;
+        let fault = hashes.zip(&records).filter(is_bad).min_by_key(|(hash, _)| *hash);
+        match (program.work().await, fault.map(|(hash, record)| (hash / 1_000 % 6, record))) {
             (true, None) => {}
-            (_, Some(0 | 1)) => return Err(HandlerError::permanent("a record is invalid")),
-            (_, Some(2)) => std::panic::resume_unwind(Box::new("the handler has a bug")),
+            (_, Some((0, _))) => return Err(HandlerError::permanent("a record is invalid")),
+            (_, Some((1 | 2, record))) => {
+                return Err(HandlerError::bad_record(record, "this record is invalid"));
+            }
+            // The handler names a record that may be good, or outside of the batch.
+            (_, Some((3, record))) => {
+                let neighbour = ConsumerRecord::new(&*record.topic, record.partition, record.offset + 1);
+                return Err(HandlerError::bad_record(&neighbour, "the next record is invalid"));
+            }
+            (_, Some((4, _))) => std::panic::resume_unwind(Box::new("the handler has a bug")),
             _ => return Err("a constraint is violated".into()),
         }
         program.sim.visit("a batch handler stored its records");
+        *self.dead_letters_in_a_row.lock() = 0;
         // This reports a call that has outlived one of its partitions.
-        for (partition, returned) in self.find_batch(records) {
+        for (partition, returned) in self.find_batch(&records) {
             self.finish(partition, returned);
         }
         Ok(())
@@ -461,7 +615,7 @@ impl Service {
         batch
     }
 
-    async fn query(&self, database: DatabasePlan, record: &ConsumerRecord) -> Result<(), &'static str> {
+    async fn query(&self, database: DatabasePlan, record: &ConsumerRecord) -> Result<(), HandlerError> {
         let program = &self.program;
         let is_concerned = record.partition % database.partition_step == 0
             && content_hash(record.key.as_deref(), None, []).is_multiple_of(database.key_step);
@@ -471,7 +625,10 @@ impl Service {
         };
         if is_down() && program.rng().below(100) >= database.hang_percent {
             program.sim.visit("the database of a handler failed");
-            return Err("the database is down");
+            if database.blames_records {
+                return Err(HandlerError::permanent("a required column is missing"));
+            }
+            return Err("the database is down".into());
         }
         while is_down() {
             program.sim.visit("the database of a handler hung");
@@ -487,6 +644,14 @@ impl Service {
             (Some(partition), Some(offset)) if error.to_string().starts_with("the record at offset") => {
                 program.sim.visit("a record ended a processor");
                 self.record(partition, WorkStep::GaveUp(offset));
+            }
+            // Without faults, the topic is created well within the time for which the check waits.
+            _ if error.topic() == Some(DEAD_LETTER_TOPIC)
+                && error.kind() == ErrorKind::UnknownTopic
+                && program.sim.plan.has_faults
+                && self.started_at.elapsed() >= secs(10) =>
+            {
+                program.sim.visit("a processor did not find its dead-letter topic");
             }
             _ if error.kind() == ErrorKind::Timeout && error.code().is_none() && !is_stable => {
                 program.sim.visit("a processor could not commit at its end");

@@ -58,6 +58,8 @@ pub enum Excuse {
     ExtremeSetting,
     /// The member's max.poll.interval.ms is too short for the round trips of its link, or for the rebalances of its group.
     ShortRebalanceTimeout,
+    /// The thread of a processor was blocked for so long that it had no time left to give up this partition in order.
+    BlockedThread,
     /// The run was abandoned because it was too expensive. This is the only excuse for a whole run, and it should stay very rare.
     StepBudget,
 }

@@ -20,12 +20,16 @@ pub struct ProcessorRules {
     pub pause: Duration,
     /// The time after which a handler is dropped.
     pub handler_timeout: Option<Duration>,
+    /// The time after which a call is dropped without a `handler_timeout`.
+    pub max_poll_interval: Duration,
     /// The bound on the waiting records of a partition.
     pub waiting_records: usize,
     /// The bound on their bytes.
     pub waiting_bytes: usize,
     /// Whether it has a dead-letter topic.
     pub has_dead_letters: bool,
+    /// The limit for dead letters without a success in between.
+    pub max_dead_letters_in_a_row: Option<u32>,
     /// How long a revocation or a shutdown waits for the work.
     pub drain_timeout: Duration,
     /// How long a revocation then waits for the commit.
@@ -34,7 +38,7 @@ pub struct ProcessorRules {
     pub is_healthy: bool,
     /// Whether a rebalance without faults may take longer than max.poll.interval.ms allows.
     pub has_short_rebalance_timeout: bool,
-    /// Whether its process can freeze, and so miss any deadline.
+    /// Whether its process can freeze or its thread can be blocked, and so miss any deadline.
     pub may_freeze: bool,
     /// Whether its handler takes batches. The program then checks its calls itself.
     pub has_batches: bool,
@@ -70,6 +74,8 @@ pub struct WorkMetrics {
     pub dead_letters: usize,
     /// oldest-record-age-ms.
     pub oldest_age: Duration,
+    /// Whether the status passes a readiness probe.
+    pub is_ready: bool,
 }
 
 /// A step of a processor. A `usize` is the event in which a poll has returned the record.
@@ -100,6 +106,15 @@ pub enum WorkStep {
     Revoked,
     /// The processor has noticed the loss.
     Lost,
+    /// The thread of the processor's task is blocked from now on.
+    Blocked,
+    /// The processor's task runs again after its thread was blocked.
+    Unblocked {
+        /// How long it was blocked.
+        after: Duration,
+        /// Whether the driver must have left the group meanwhile.
+        is_overdue: bool,
+    },
     /// The program asks for the shutdown.
     Shutdown,
     /// The run ends, for the shutdown or for an error.

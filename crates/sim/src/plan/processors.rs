@@ -25,6 +25,10 @@ pub struct ProcessorPlan {
     pub waiting_bytes: usize,
     /// Whether it has a dead-letter topic.
     pub has_dead_letters: bool,
+    /// The number of dead letters without a success in between, after which failures count as an outage.
+    pub max_dead_letters_in_a_row: Option<u32>,
+    /// Whether a stall of the program stops the processor's whole task, as a blocked thread does. Otherwise it delays one call.
+    pub blocks_thread: bool,
     /// Its drain timeout, in percent of the longest one that is allowed.
     pub drain_percent: u32,
     /// The handler sleeps for a random time of up to this long for each record.
@@ -59,6 +63,8 @@ pub struct DatabasePlan {
     pub key_step: u64,
     /// The share of the calls that hang until the outage ends. The others fail.
     pub hang_percent: u64,
+    /// Whether a call that fails blames its records, as after a migration that has added a required column.
+    pub blames_records: bool,
 }
 
 impl ProcessorPlan {
@@ -77,6 +83,9 @@ impl ProcessorPlan {
             waiting_records: choices.pick(&choice("waiting-records"), &[1_000, 1, 5, 30, 30]),
             waiting_bytes: choices.pick(&choice("waiting-bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
             has_dead_letters: choices.has(&choice("dead-letters"), 70),
+            max_dead_letters_in_a_row: Some(choices.pick(&choice("dead-letter-limit"), &[100, 0, 1, 3]))
+                .filter(|limit| *limit > 0),
+            blocks_thread: choices.has(&choice("blocked-thread"), 50),
             drain_percent: choices.pick(&choice("drain-percent"), &[100, 100, 20, 0]),
             work_time: millis("work-time", &[0, 5, 60, 60, 600]),
             faults_per_mille: choices.pick(&choice("troubles"), &[0, 5, 30, 200]),
@@ -85,6 +94,7 @@ impl ProcessorPlan {
                 partition_step: choices.pick(&choice("outage-partitions"), &[1, 2]),
                 key_step: choices.pick(&choice("outage-keys"), &[1, 1, 3]),
                 hang_percent: choices.pick(&choice("outage-hangs"), &[0, 30, 100]),
+                blames_records: choices.has(&choice("outage-blames-records"), 30),
             }),
             batches: None,
         }

@@ -149,18 +149,21 @@ async fn batches_11_each_call_has_a_span_with_links_to_its_senders() -> Result<(
     let builder = Consumer::builder(&bootstrap).set("client.id", "sink-1").group("sink");
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["clicks", "views"])?;
-    let (called, mut current_spans) = (Notify::new(), Vec::new());
+    let (called, current_spans) = (Notify::new(), std::cell::RefCell::new(Vec::new()));
     let processor = consumer.process_batches().max_records(2).max_wait(Duration::MAX);
     let run = processor.run_until(called.notified(), async |records| {
         called.notify_one();
         tokio::task::yield_now().await;
-        current_spans.push(Context::current().span().span_context().clone());
+        current_spans.borrow_mut().push(Context::current().span().span_context().clone());
         if records.len() > 1 { Err(HandlerError::permanent("too many rows")) } else { Ok(()) }
     });
     run.await?;
 
     let spans = spans_of_group("sink");
-    assert_eq!(Vec::from_iter(spans.iter().map(|span| span.span_context.clone())), current_spans);
+    assert_eq!(
+        Vec::from_iter(spans.iter().map(|span| span.span_context.clone())),
+        current_spans.into_inner()
+    );
     assert!(
         spans
             .iter()

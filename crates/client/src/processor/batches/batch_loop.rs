@@ -3,16 +3,17 @@
 use std::future::poll_fn;
 use std::ops::{ControlFlow, Range};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use milena_core::consumer::processing::{
-    BatchAction, BatchCall, BatchOutcome, Batcher, PolledRecords, ReaderEvent,
+    BatchAction, BatchCall, BatchOutcome, Batcher, CallLimits, PolledRecords, ReaderEvent,
 };
 use milena_core::time::Instant;
 
+use super::Batch;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords, Cursor, HandledPosition};
-use crate::dependency::WaitCause;
 use crate::error::Result;
 use crate::processor::dead_letter::DeadLetter;
 use crate::processor::handler::{self, HandlerError};
@@ -24,6 +25,8 @@ use crate::processor::task_pool::TaskPool;
 
 /// The index of the only task in the pool of a call.
 const TASK: usize = 0;
+/// For the write of a dead letter, which the producer limits.
+const NO_LIMITS: CallLimits = CallLimits { handler_timeout: None, max_poll_interval: Duration::MAX };
 
 pub(super) struct BatchLoop<'a> {
     batcher: Batcher<PollCursor>,
@@ -37,13 +40,14 @@ impl<'a> BatchLoop<'a> {
 
     /// Runs until all partitions are committed or given up, after `shutdown` or an error. If this future is dropped, the call ends before
     /// the readers let other members begin, because local variables are dropped before `self`.
-    pub(super) async fn run(
+    pub(super) async fn run<F: Future<Output = Result<(), HandlerError>>>(
         mut self,
         settings: &HandlerSettings,
         shutdown: impl Future,
-        mut handler: impl AsyncFnMut(&[ConsumerRecord]) -> Result<(), HandlerError>,
+        mut handler: impl FnMut(Batch) -> F,
     ) -> Result<()> {
         let mut shutdown = pin!(Some(shutdown));
+        let limits = settings.call_limits(&self.readers.control);
         let group_id = self.readers.control.group_metadata().group_id;
         #[cfg(feature = "opentelemetry")]
         let spans = crate::processor::span::HandlerSpans::new(&self.readers.control);
@@ -52,22 +56,35 @@ impl<'a> BatchLoop<'a> {
                 ControlFlow::Continue(call) => call,
                 ControlFlow::Break(result) => return result,
             };
+
+            self.readers.watch.begin_call(TASK, call.ranges().iter().cloned(), self.readers.now());
             let outcome = if let Some((record, attempts, message)) = call.dead_letter() {
                 let letter = DeadLetter { record: record.clone(), attempts, message: message.to_owned() };
                 let write = async {
                     let written = settings.write_dead_letter(&letter, &group_id).await;
                     written.map_or_else(BatchOutcome::NotWritten, |()| BatchOutcome::Finished)
                 };
-                self.run_call(write, None, shutdown.as_mut()).await
+                self.run_call(write, NO_LIMITS, shutdown.as_mut()).await
             } else {
-                let handled = handler::catch_panic(async { handler(call.records()).await });
+                let batch = Batch(Arc::clone(call.records()));
+                let handled = async { handler::finish(handler::start(&mut handler, batch)).await };
                 #[cfg(feature = "opentelemetry")]
                 let handled = spans.start_batch(call.records()).around(handled);
-                let handled =
-                    async { handled.await.map_or_else(|error| failure(&error), |()| BatchOutcome::Finished) };
-                self.run_call(handled, settings.handler_timeout, shutdown.as_mut()).await
+                let handled = async {
+                    match handled.await {
+                        Ok(()) => BatchOutcome::Finished,
+                        Err(error) => match error.find_bad_record(call.records()) {
+                            Some(index) => BatchOutcome::BadRecord(index, error.to_string()),
+                            None => BatchOutcome::Failed(error.origin(), error.to_string()),
+                        },
+                    }
+                };
+                self.run_call(handled, limits, shutdown.as_mut()).await
             };
-            self.batcher.complete_call(call, outcome, self.readers.now());
+            let now = self.readers.now();
+            self.readers.watch.end_call(TASK, now);
+            self.batcher.complete_call(call, outcome, now);
+
             // With a backlog and a handler that never waits, this loop would otherwise keep the thread from all other tasks.
             let mut has_yielded = false;
             poll_fn(|cx| {
@@ -110,49 +127,50 @@ impl<'a> BatchLoop<'a> {
     async fn run_call(
         &mut self,
         call: impl Future<Output = BatchOutcome>,
-        timeout: Option<Duration>,
+        limits: CallLimits,
         mut shutdown: Pin<&mut Option<impl Future>>,
     ) -> BatchOutcome {
         let (mut pool, mut blocked) = (TaskPool::new(), BlockedTime::without_warnings());
-        let timeout = timeout.unwrap_or(Duration::MAX);
         let mut began_at = self.readers.now();
         let mut timer = HandlerTimer::start(began_at, &blocked);
         if let Some(outcome) = pool.start(TASK, call) {
             return outcome;
         }
-        timer.note_poll(
-            &(began_at..self.readers.now()),
-            pool.take_call_end(TASK),
-            pool.wait_cause(TASK),
-            &mut blocked,
-        );
+        let first_poll = began_at..self.readers.now();
+        self.readers.watch.end_poll(TASK, pool.wait_cause(TASK), first_poll.end);
+        timer.note_poll(&first_poll, pool.take_call_end(TASK), pool.wait_cause(TASK), &mut blocked);
+
         let outcome = poll_fn(|cx| {
             // The call must not be polled again once one of its partitions is lost.
             if self.turn(cx, shutdown.as_mut()) {
                 return Poll::Ready(BatchOutcome::Cancelled);
             }
             began_at = self.readers.now();
-            let mut needs_poll = began_at >= timer.timeout_at(timeout, &blocked);
+            let mut needs_poll = began_at >= timer.timeout_at(limits, &blocked);
             while pool.next_woken(cx).is_some() {
                 needs_poll = true;
             }
             if needs_poll {
-                timer.grant_grace(timeout, &blocked, began_at);
+                timer.grant_grace(limits, &blocked, began_at);
+                self.readers.watch.begin_poll(TASK, began_at);
                 if let Some(outcome) = pool.poll(TASK) {
                     return Poll::Ready(outcome);
                 }
+
                 let poll = began_at..self.readers.now();
+                self.readers.watch.end_poll(TASK, pool.wait_cause(TASK), poll.end);
                 timer.note_poll(&poll, pool.take_call_end(TASK), pool.wait_cause(TASK), &mut blocked);
-                if poll.end >= timer.timeout_at(timeout, &blocked) {
-                    let error = timer.timeout_error(timeout);
-                    return Poll::Ready(match pool.wait_cause(TASK) {
-                        WaitCause::Dependency => BatchOutcome::DependencyTimedOut(error.to_string()),
-                        WaitCause::OwnWork | WaitCause::Producer => failure(&error),
+                if poll.end >= timer.timeout_at(limits, &blocked) {
+                    let error = timer.timeout_error(limits);
+                    return Poll::Ready(if error.is_unavailable() {
+                        BatchOutcome::DependencyTimedOut(error.to_string())
+                    } else {
+                        BatchOutcome::Failed(error.origin(), error.to_string())
                     });
                 }
             }
             self.readers
-                .wake_at(cx, self.batcher.next_timeout(began_at).min(timer.timeout_at(timeout, &blocked)));
+                .wake_at(cx, self.batcher.next_timeout(began_at).min(timer.timeout_at(limits, &blocked)));
             Poll::Pending
         })
         .await;
@@ -169,6 +187,7 @@ impl<'a> BatchLoop<'a> {
             self.batcher.handle_event(event, self.readers.now());
         }
         let now = self.readers.now();
+        self.readers.watch.note_turn(now);
         if self.advance(cx, now) {
             return true;
         }
@@ -211,10 +230,6 @@ impl<'a> BatchLoop<'a> {
         }
         false
     }
-}
-
-fn failure(error: &HandlerError) -> BatchOutcome {
-    BatchOutcome::Failed(error.origin(), error.to_string())
 }
 
 /// A poll, and how far it is decoded.

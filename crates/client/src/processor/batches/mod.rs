@@ -2,21 +2,23 @@
 //!
 //! The `Batcher` in the core makes the decisions, and its file states their rules. `BatchLoop` connects it with the consumer and the handler.
 
+mod batch;
 mod batch_loop;
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
+pub use batch::Batch;
 use batch_loop::BatchLoop;
 use milena_core::consumer::Handling;
-use milena_core::consumer::processing::{BatchLimits, Batcher};
+use milena_core::consumer::processing::{BatchLimits, Batcher, FailurePolicy};
 
 use super::dead_letter::DeadLetterTopic;
 use super::handler::HandlerError;
 use super::rules::Backoff;
 use super::settings::{self, HandlerSettings};
 use crate::consumer::group::{GroupConsumer, GroupControl, WithoutCommits};
-use crate::consumer::records::ConsumerRecord;
 use crate::error::Result;
 use crate::producer::client::Producer;
 
@@ -37,7 +39,7 @@ impl GroupConsumer {
     ///     .max_records(5_000)
     ///     .max_wait(Duration::from_secs(1))
     ///     .dead_letter(&producer, "clicks.dlq")
-    ///     .run_until(tokio::signal::ctrl_c(), async |records| Ok(milena::dependency(insert(records)).await?))
+    ///     .run_until(tokio::signal::ctrl_c(), async |batch| Ok(milena::dependency(insert(&batch)).await?))
     ///     .await
     /// # }
     /// ```
@@ -55,12 +57,12 @@ impl GroupConsumer {
 /// | if the handler | then |
 /// |---|---|
 /// | returns `Ok` | all records of the batch are finished |
-/// | fails within [`dependency`](crate::dependency()) | it gets the same batch again after a backoff, until the dependency is back |
-/// | times out within `dependency` | the same happens, but the batch is halved, because it may be too large |
+/// | fails or times out within [`dependency`](crate::dependency()) | it gets the records again after a backoff, until the dependency is back. A timeout and repeated failures halve the batch, because it may be too large |
+/// | returns [`HandlerError::bad_record`] | it gets the records before that one, that one alone, and then the rest |
 /// | returns a [permanent](HandlerError::permanent) error, even within `dependency`, or fails in any other way | the batch is halved until the bad record is alone, which is then retried and becomes a dead letter |
 ///
-/// So the handler sees records again after a failure, and also after a crash. It must be atomic or idempotent to store no record twice
-/// within a run, and idempotent to store none twice at all.
+/// So the handler sees records again after a failure and after a crash, in batches with other boundaries. It must be atomic or idempotent to
+/// store no record twice within a run, and idempotent to store none twice at all.
 ///
 /// ```no_run
 /// # async fn upsert(_: &[milena::ConsumerRecord]) -> Result<(), milena::processor::HandlerError> { Ok(()) }
@@ -73,9 +75,9 @@ impl GroupConsumer {
 ///     .max_records(5_000)
 ///     .handler_timeout(Duration::from_secs(5))
 ///     .dead_letter(&producer, "payments.dlq")
-///     .run_until(tokio::signal::ctrl_c(), async |records| {
+///     .run_until(tokio::signal::ctrl_c(), async |batch| {
 ///         // `upsert` returns `HandlerError::permanent` if the database rejects a row.
-///         Ok(milena::dependency(upsert(records)).await?)
+///         Ok(milena::dependency(upsert(&batch)).await?)
 ///     })
 ///     .await?;
 /// # Ok(())
@@ -90,7 +92,7 @@ pub struct BatchProcessor {
 }
 
 impl BatchProcessor {
-    /// Returns a handle that can pause, seek and close from other tasks, like [`Processor::control`](super::Processor::control).
+    /// Returns a handle that answers probes, and can pause, seek and close, like [`Processor::control`](super::Processor::control).
     pub fn control(&self) -> GroupControl<WithoutCommits> {
         self.consumer.control().without_commits()
     }
@@ -123,12 +125,11 @@ impl BatchProcessor {
         self
     }
 
-    /// Drops the future of the handler after this time, and halves its batch. By default there is no limit.
+    /// Drops the future of the handler after this time, and halves its batch. Without this setting, a call is cancelled and
+    /// retried when it has lasted for max.poll.interval.ms.
     ///
     /// The limit applies to each call of a [`dependency`](crate::dependency()), and separately to the handler's own work. Only a timeout in
     /// its own work can turn a record into a dead letter. See [`Processor::handler_timeout`](super::Processor::handler_timeout).
-    ///
-    /// Each new batch has the full size again, so lower `max_records` if the log keeps reporting timeouts while the database is healthy.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.settings.handler_timeout = Some(timeout);
         self
@@ -138,6 +139,14 @@ impl BatchProcessor {
     /// dead-letter topic, such a record ends the run. While a dead letter cannot be written, all later records wait.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
         self.settings.dead_letters = Some(DeadLetterTopic::new(producer, topic));
+        self
+    }
+
+    /// Sets how many records may become dead letters without a successful call in between (100). `None` turns the limit off.
+    ///
+    /// See [`Processor::max_dead_letters_in_a_row`](super::Processor::max_dead_letters_in_a_row).
+    pub fn max_dead_letters_in_a_row(mut self, limit: impl Into<Option<u32>>) -> Self {
+        self.settings.max_dead_letters_in_a_row = limit.into();
         self
     }
 
@@ -160,43 +169,42 @@ impl BatchProcessor {
     ///
     /// # Errors
     /// The same as there.
-    pub async fn run(
-        self,
-        handler: impl AsyncFnMut(&[ConsumerRecord]) -> Result<(), HandlerError>,
-    ) -> Result<()> {
+    pub async fn run<F>(self, handler: impl FnMut(Batch) -> F) -> Result<()>
+    where
+        F: Future<Output = Result<(), HandlerError>>,
+    {
         self.run_until(pending::<()>(), handler).await
     }
 
     /// Calls the handler for each batch until `shutdown` completes. Then flushes the waiting records, commits, and closes the consumer.
     ///
-    /// A batch is never empty. The handler runs within this future, on any executor, and can change what it borrows from the caller, such
-    /// as a connection. To pass this future to `tokio::spawn`, write `async move |records|` and let the handler own its state. Otherwise
-    /// the compiler reports that an implementation of `Send` or `AsyncFnMut` "is not general enough".
+    /// The handler is the same kind of closure as that of [`Processor::run_until`](super::Processor::run_until), and runs within this future,
+    /// on any executor. Its future cannot borrow mutable state, so keep connections in a pool or behind a mutex.
     ///
     /// A handler that panics has failed. A call is dropped at its timeout, at the end of the [`drain_timeout`](Self::drain_timeout), and
-    /// when one of its partitions is lost. So do not keep rows from one call for the next: build them from `records` each time.
+    /// when one of its partitions is lost. So do not keep rows from one call for the next: build them from the batch each time.
     ///
     /// If this future is dropped, or the consumer is [closed](crate::consumer::GroupControl::close), the call is dropped at once. The
     /// unfinished records are redelivered.
     ///
     /// # Errors
     /// The same as for [`Processor::run_until`](super::Processor::run_until).
-    pub async fn run_until(
-        self,
-        shutdown: impl Future,
-        handler: impl AsyncFnMut(&[ConsumerRecord]) -> Result<(), HandlerError>,
-    ) -> Result<()> {
+    pub async fn run_until<F>(self, shutdown: impl Future, handler: impl FnMut(Batch) -> F) -> Result<()>
+    where
+        F: Future<Output = Result<(), HandlerError>>,
+    {
         let Self { consumer, limits, settings } = self;
         let control = consumer.control();
         let commits = settings
             .check(&control, &[("max_records", limits.max_records), ("max_bytes", limits.max_bytes)])?;
-        let policy =
-            settings.retry.into_policy(settings.dead_letter_topic(), control.clock.machine.random_seed());
+        let watch = Arc::clone(control.handle.processor_watch());
+        let policy = FailurePolicy::new(settings.failure_rules(), watch, control.clock.machine.random_seed());
+
         let mut partitions = consumer.into_partitions();
         let batch_loop =
             BatchLoop::new(Batcher::new(limits, commits, policy), settings.readers(&mut partitions));
         let result = batch_loop.run(&settings, shutdown, handler).await;
-        settings::close(partitions).await;
+        settings::close(partitions, &result).await;
         result
     }
 }

@@ -3,10 +3,13 @@
 mod workloads;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::processing::{CommitRules, ReaderAction, ReaderEvent, ReaderId};
+use milena_core::consumer::processing::{
+    CallLimits, CommitRules, FailureRules, ReaderAction, ReaderEvent, ReaderId,
+};
 use milena_core::time::Instant;
 use milena_protocol::records::{BATCH_HEADER_LEN, BatchBuilder, Seal};
 
@@ -20,16 +23,21 @@ use crate::error::{Error, ErrorCode, ErrorKind, Result};
 const PAUSE: Duration = Duration::from_secs(1);
 const DRAIN: Duration = Duration::from_secs(10);
 const COMMIT: Duration = Duration::from_secs(3);
+const MAX_POLL_INTERVAL: Duration = Duration::from_mins(5);
 const LIMIT: WaitingLimit = WaitingLimit { records: 100, bytes: 1_000 };
 
 fn rules() -> Rules {
     Rules {
         order: Order::ByKey,
         concurrency: 10,
-        retry: Backoff::exponential(PAUSE).max_pause(PAUSE).attempts(2),
-        handler_timeout: None,
         waiting_limit: LIMIT,
-        dead_letter_topic: None,
+        failures: FailureRules {
+            backoff: Backoff::exponential(PAUSE).max_pause(PAUSE).pauses(),
+            attempts: 2,
+            dead_letter_topic: None,
+            max_dead_letters_in_a_row: None,
+        },
+        calls: CallLimits { handler_timeout: None, max_poll_interval: MAX_POLL_INTERVAL },
         commits: CommitRules {
             drain_timeout: DRAIN,
             commit_timeout: COMMIT * 2,
@@ -40,7 +48,34 @@ fn rules() -> Rules {
 }
 
 fn with_dead_letters() -> Rules {
-    Rules { dead_letter_topic: Some("dlq".into()), ..rules() }
+    rules().with_dead_letter_topic("dlq")
+}
+
+impl Rules {
+    fn with_dead_letter_topic(mut self, topic: &str) -> Self {
+        self.failures.dead_letter_topic = Some(topic.into());
+        self
+    }
+
+    fn with_dead_letter_limit(mut self, limit: u32) -> Self {
+        self.failures.max_dead_letters_in_a_row = Some(limit);
+        self
+    }
+
+    fn with_retry(mut self, retry: Backoff) -> Self {
+        self.failures.backoff = retry.pauses();
+        self.with_attempts(retry.attempts)
+    }
+
+    fn with_attempts(mut self, attempts: u32) -> Self {
+        self.failures.attempts = attempts;
+        self
+    }
+
+    fn with_timeout(mut self, timeout: impl Into<Option<Duration>>) -> Self {
+        self.calls.handler_timeout = timeout.into();
+        self
+    }
 }
 
 fn batch(base_offset: i64, key: Option<&[u8]>) -> Vec<u8> {
@@ -71,7 +106,7 @@ struct Play {
 
 impl Play {
     fn new(rules: Rules, keys: &str) -> Self {
-        let mut scheduler = Scheduler::new(rules, 1);
+        let mut scheduler = Scheduler::new(rules, Arc::default(), 1);
         let reader = assign(&mut scheduler, 0);
         let (now, tasks) = (Instant::ORIGIN, BTreeMap::new());
         let mut play =
@@ -269,7 +304,7 @@ fn processor_04_deleted_topic_is_released_at_once() {
 
 #[test]
 fn processor_20_handler_gets_a_moment_after_the_thread_was_held_up() {
-    let mut play = Play::new(Rules { handler_timeout: Some(PAUSE), ..rules() }, "ab");
+    let mut play = Play::new(rules().with_timeout(PAUSE), "ab");
     play.now += PAUSE * 2;
     assert_eq!(play.scheduler.overdue_tasks(play.now).len(), 2);
     play.turn();
@@ -301,7 +336,7 @@ fn processor_04_deadlines_end_the_drain_and_its_commit() {
 #[test]
 fn processor_04_drain_does_not_wait_for_a_retry_after_its_deadline() {
     let retry = Backoff::exponential(DRAIN * 2);
-    let mut play = Play::new(Rules { retry, ..rules() }, "abac");
+    let mut play = Play::new(rules().with_retry(retry), "abac");
     play.fail(1, HandlerError::retriable);
     play.revoke();
     play.succeed(&[0, 3]);
@@ -336,7 +371,7 @@ fn processor_05_lost_partition_is_cancelled_without_a_commit() {
 
 #[test]
 fn processor_06_record_without_attempts_ends_the_run() {
-    let mut play = Play::new(Rules { handler_timeout: Some(PAUSE * 2), ..rules() }, "ab");
+    let mut play = Play::new(rules().with_timeout(PAUSE * 2), "ab");
     play.succeed(&[0]);
     assert_eq!((play.wait(), play.running()), (PAUSE * 2, vec![]), "the timeout is the first failure");
     play.wait();
@@ -385,17 +420,71 @@ fn processor_07_key_waits_for_its_dead_letter() {
 }
 
 #[test]
-fn processor_07_refused_dead_letter_ends_the_run() {
+fn processor_07_refused_dead_letter_keeps_its_record_and_is_retried() {
     let mut play = Play::new(with_dead_letters(), "a");
     play.fail(0, HandlerError::permanent);
-    play.complete(0, TaskOutcome::Written(Err(Error::from_code(ErrorCode::TOPIC_AUTHORIZATION_FAILED))));
+    for code in
+        [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::INVALID_RECORD]
+    {
+        play.complete(0, TaskOutcome::Written(Err(Error::from_code(code))));
+        assert_eq!((play.running(), play.stored), (vec![], None), "{code}");
+        assert!(play.wait() > Duration::ZERO, "{code}");
+    }
+    play.complete(0, TaskOutcome::Written(Ok(())));
+    assert_eq!(play.stored, Some(1));
+}
+
+#[test]
+fn processor_07_closed_producer_of_the_dead_letters_ends_the_run() {
+    let mut play = Play::new(with_dead_letters(), "a");
+    play.fail(0, HandlerError::permanent);
+    play.complete(0, TaskOutcome::Written(Err(Error::new(ErrorKind::Closed, "the producer is closed"))));
     assert_eq!(play.complete_commit(Ok(())), None);
-    assert_eq!((play.error().kind(), play.error().offset()), (ErrorKind::NotAuthorized, Some(0)));
+    assert_eq!((play.error().kind(), play.error().offset()), (ErrorKind::Closed, Some(0)));
+}
+
+#[test]
+fn processor_21_only_a_success_of_the_handler_allows_further_dead_letters() {
+    let mut play = Play::new(with_dead_letters().with_dead_letter_limit(1), "abc");
+    play.fail(0, HandlerError::permanent);
+    play.complete(0, TaskOutcome::Written(Ok(())));
+    for _ in 0..5 {
+        play.fail(1, HandlerError::permanent);
+        assert_eq!((play.wait(), play.stored), (PAUSE, Some(1)));
+    }
+
+    // The call that is running began at the limit, so only the next one can blame its record.
+    play.succeed(&[2]);
+    play.fail(1, HandlerError::permanent);
+    play.wait();
+    play.fail(1, HandlerError::permanent);
+    play.complete(1, TaskOutcome::Written(Ok(())));
+    assert_eq!(play.stored, Some(3));
+}
+
+#[test]
+fn batches_12_name_of_a_bad_record_survives_a_dependency_and_other_errors() {
+    use crate::blocking::wait;
+    use crate::{ConsumerRecord, dependency};
+
+    let records = [("t", 0, 5), ("u", 1, 5), ("t", 1, 4), ("t", 1, 5)];
+    let records = records.map(|(topic, partition, offset)| ConsumerRecord::new(topic, partition, offset));
+    let named = || HandlerError::bad_record(&records[3], "no money");
+    let call = || dependency(async { Err::<(), _>(named()) });
+    for error in [
+        named(),
+        wait(call()).unwrap_err().into(),
+        wait(dependency(call())).unwrap_err().into(),
+        Error::other(wait(call()).unwrap_err()).into(),
+    ] {
+        assert_eq!((error.find_bad_record(&records), error.find_bad_record(&records[..3])), (Some(3), None));
+        assert!(error.is_permanent(), "{error}");
+    }
 }
 
 #[test]
 fn processor_07_dead_letter_gets_no_dead_letter() {
-    let mut play = Play::new(Rules { dead_letter_topic: Some("t".into()), ..rules() }, "a");
+    let mut play = Play::new(rules().with_dead_letter_topic("t"), "a");
     play.fail(0, HandlerError::permanent);
     play.complete_commit(Ok(()));
     assert!(play.error().to_string().contains("already in the dead-letter topic"));
@@ -508,8 +597,7 @@ fn processor_13_output_that_is_down_uses_no_attempt() {
 
 #[test]
 fn processor_13_timeout_counts_only_without_a_dependency_wait() {
-    let retry = rules().retry.attempts(1);
-    let mut play = Play::new(Rules { handler_timeout: Some(DRAIN), retry, ..with_dead_letters() }, "a");
+    let mut play = Play::new(with_dead_letters().with_timeout(DRAIN).with_attempts(1), "a");
     play.scheduler.note_poll(play.tasks[&0].0, &(play.now..play.now), None, WaitCause::Dependency);
     assert_eq!([play.wait(), play.wait()], [DRAIN, PAUSE]);
     assert!(!play.tasks[&0].1, "the handler runs again");

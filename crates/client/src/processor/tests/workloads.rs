@@ -57,22 +57,19 @@ fn at(millis: u64) -> Instant {
     Instant::ORIGIN + Duration::from_millis(millis)
 }
 
-/// The builder's defaults, with a dead-letter topic.
+/// The builder's defaults, with a dead-letter topic, and without a limit for its dead letters.
 fn defaults(concurrency: usize, handler_timeout: Option<u64>) -> Rules {
-    Rules {
-        concurrency,
-        retry: Backoff::exponential(Duration::from_millis(100)),
-        handler_timeout: handler_timeout.map(Duration::from_millis),
-        waiting_limit: WaitingLimit { records: 1_000, bytes: 16 << 20 },
-        ..with_dead_letters()
-    }
+    let waiting_limit = WaitingLimit { records: 1_000, bytes: 16 << 20 };
+    Rules { concurrency, waiting_limit, ..with_dead_letters() }
+        .with_retry(Backoff::exponential(Duration::from_millis(100)))
+        .with_timeout(handler_timeout.map(Duration::from_millis))
 }
 
 impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
     fn new(rules: Rules, handler: H) -> Self {
         let (logs, running, calls, successes, stored) = Default::default();
         Self {
-            scheduler: Scheduler::new(rules, 1),
+            scheduler: Scheduler::new(rules, Arc::default(), 1),
             handler,
             now: 0,
             micros: 0,
@@ -511,7 +508,7 @@ fn processor_13_good_record_succeeds_if_each_of_its_calls_is_answered() {
     };
     for steps in cases(vec![Wait(OwnWork, 900), Wait(Dependency, 200), Answer], generate) {
         let rules = defaults(10, Some(1_000));
-        let mut service = Service::new(Rules { retry: rules.retry.attempts(1), ..rules }, |_| steps.clone());
+        let mut service = Service::new(rules.with_attempts(1), |_| steps.clone());
         service.produce(0, [0]);
         service.run_until(200_000);
         assert!(service.successes.len() == 1 && service.calls.len() == 1, "{steps:?}");
@@ -683,4 +680,60 @@ fn processor_16_shutdown_after_a_short_outage_redelivers_nothing() {
         service.run_until(FOR_EVER);
         assert_eq!(service.stored.values().sum::<i64>() as usize, service.successes.len(), "{case:?}");
     }
+}
+
+/// Each call that begins before the repair fails, some time later. So many calls are still on their way when the first one succeeds again.
+#[test]
+fn processor_21_incident_that_fails_every_record_makes_exactly_the_limit_of_dead_letters() {
+    let generate = |rng: &mut SmallRng| {
+        let failure = [Refusal, Wait(OwnWork, FOR_EVER)][rng.random_range(0..2)];
+        (rng.random_range(1..150), rng.random_range(1..=100), rng.random_range(0..900), failure)
+    };
+    for case in cases((100, 100, 0, Refusal), generate) {
+        let (concurrency, limit, failure_time, failure) = case;
+        let handler = |call: Call| {
+            if (1_000..3_000_000).contains(&call.started_at) {
+                vec![Wait(OwnWork, failure_time), failure]
+            } else {
+                vec![]
+            }
+        };
+        let mut service =
+            Service::new(defaults(concurrency, Some(1_000)).with_dead_letter_limit(limit), handler);
+        service.run_until(1_000);
+        (0..3).for_each(|partition| service.produce(partition, 0..200));
+
+        let log = log_of(|| service.run_until(3_100_000));
+        let counts = service.scheduler.counts();
+        assert_eq!((counts.dead_letters, counts.successes), (limit.into(), (600 - limit).into()), "{case:?}");
+        let warnings = log.iter().filter(|line| line.contains("raise `max_dead_letters_in_a_row`")).count();
+        assert!((1..=51).contains(&warnings), "{case:?}: {warnings}");
+    }
+}
+
+/// The steps alternate between the own work and answered calls, so that no single one of them is long.
+#[test]
+fn processor_23_call_without_a_timeout_is_cancelled_after_max_poll_interval_and_blames_no_record() {
+    let endless = [Wait(Dependency, 900), Answer, Wait(OwnWork, 100)].repeat(1_000);
+    for steps in [vec![Wait(OwnWork, FOR_EVER)], vec![Wait(Dependency, FOR_EVER)], endless] {
+        let handler = |call: Call| if call.started_at < 2_000_000 { steps.clone() } else { Vec::new() };
+        let mut service = Service::new(defaults(10, None).with_attempts(1), handler);
+        service.produce(0, [0]);
+        let log = log_of(|| service.run_until(3_000_000));
+
+        let gaps =
+            Vec::from_iter(service.calls.windows(2).map(|pair| pair[1].started_at - pair[0].started_at));
+        assert!(gaps.len() == 7 && gaps.iter().all(|gap| (300_000..=302_001).contains(gap)), "{gaps:?}");
+        assert_eq!((service.successes.len(), service.scheduler.counts().dead_letters), (1, 0));
+        assert!(log[0].contains("offset 0 of t-0") && log[0].contains("max.poll.interval.ms"), "{log:?}");
+    }
+}
+
+#[test]
+fn processor_23_wait_for_the_producer_does_not_count_against_max_poll_interval() {
+    let steps = vec![Wait(OwnWork, 200_000), Wait(Producer, 900_000), Wait(Dependency, 90_000)];
+    let mut service = Service::new(defaults(10, None), |_| steps.clone());
+    service.produce(0, [0]);
+    service.run_until(2_000_000);
+    assert_eq!((service.calls.len(), service.successes.len()), (1, 1));
 }

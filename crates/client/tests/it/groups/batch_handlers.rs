@@ -1,5 +1,6 @@
 //! Batch handlers on the embedded cluster. The model of the core's `Batcher` tests their rules in virtual time.
 
+use std::cell::RefCell;
 use std::future::pending;
 use std::io;
 
@@ -96,16 +97,17 @@ impl Drop for DropSignal<'_> {
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_01_batches_span_partitions_in_order_and_the_last_one_ends_at_its_wait() -> TestResult {
     let fixture = Fixture::start(3, 0..90).await?;
-    let (done, mut batches) = (Notify::new(), Vec::new());
+    let (done, batches) = (Notify::new(), RefCell::new(Vec::new()));
     let processor = fixture.processor(40)?.max_wait(Duration::from_secs(2));
     let run = processor.run_until(done.notified(), async |records| {
-        batches.push(numbers_of(records)?);
-        if batches.concat().len() == 90 {
+        batches.borrow_mut().push(numbers_of(&records)?);
+        if batches.borrow().concat().len() == 90 {
             done.notify_one();
         }
         Ok(())
     });
     timeout(LIMIT, run).await??;
+    let batches = batches.into_inner();
     assert_eq!(batches.iter().map(Vec::len).max(), Some(40), "each partition has only 30 records");
     for partition in 0..3 {
         let own = batches.concat().into_iter().filter(|number| number % 3 == partition);
@@ -153,10 +155,13 @@ async fn check_that_rebalance_and_shutdown_repeat_nothing(setting: &str, value: 
         }
         let (processor, stored) = (batches_of(member, 1_000)?, Arc::clone(&stored));
         let control = processor.control();
-        let run = processor.run_until(Arc::clone(&stop).acquire_owned(), async move |records| {
-            tokio::task::yield_now().await;
-            stored.lock().expect("no panic").extend(numbers_of(records)?);
-            Ok(())
+        let run = processor.run_until(Arc::clone(&stop).acquire_owned(), move |records| {
+            let stored = Arc::clone(&stored);
+            async move {
+                tokio::task::yield_now().await;
+                stored.lock().expect("no panic").extend(numbers_of(&records)?);
+                Ok(())
+            }
         });
         Ok::<_, milena::Error>((control, tokio::spawn(run)))
     };
@@ -216,12 +221,12 @@ async fn batches_03_shutdown_cancels_a_hanging_call_and_commits_what_is_finished
 async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_moved() -> TestResult {
     let fixture = Fixture::start(2, 0..10).await?;
     let member = || fixture.member().set("group.protocol", "consumer");
-    let (called, mut batches) = (Semaphore::new(0), Vec::new());
+    let (called, batches) = (Semaphore::new(0), RefCell::new(Vec::new()));
     let processor = batches_of(member(), 10)?.drain_timeout(Duration::from_millis(50));
     let done = Notify::new();
     let run = processor.run_until(done.notified(), async |records| {
-        batches.push(numbers_of(records)?);
-        if batches.len() == 1 {
+        batches.borrow_mut().push(numbers_of(&records)?);
+        if batches.borrow().len() == 1 {
             called.add_permits(1);
             pending::<()>().await;
         }
@@ -238,6 +243,7 @@ async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_m
     let (result, moved) = timeout(LIMIT, async { tokio::join!(run, join) }).await?;
     result?;
     let moved = moved.map_err(|error| error.to_string())?;
+    let batches = batches.into_inner();
     let [_, retried] = &batches[..] else { return Err(format!("{batches:?}").into()) };
     assert!(retried.len() == 5 && retried.iter().all(|number| number % 2 == retried[0] % 2), "{retried:?}");
     assert!(moved[0].offset == 0 && moved[0].partition != retried[0] % 2, "{moved:?}");
@@ -247,13 +253,14 @@ async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_m
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_04_lost_partition_cancels_the_call_and_its_records_come_again() -> TestResult {
     let fixture = Fixture::start(1, 0..10).await?;
-    let (called, dropped, done, mut batches) = (Notify::new(), Notify::new(), Notify::new(), Vec::new());
+    let (called, dropped, done, batches) =
+        (Notify::new(), Notify::new(), Notify::new(), RefCell::new(Vec::new()));
     let member = fixture.member().set("client.id", "sink").set("heartbeat.interval.ms", "50");
     // This drain timeout is longer than the test waits, so only the loss can end the call.
     let processor = batches_of(member, 10)?.drain_timeout(LIMIT + Duration::from_secs(30));
     let run = processor.run_until(done.notified(), async |records| {
-        batches.push(numbers_of(records)?);
-        if batches.len() == 1 {
+        batches.borrow_mut().push(numbers_of(&records)?);
+        if batches.borrow().len() == 1 {
             let _signal = DropSignal(&dropped);
             called.notify_one();
             pending::<()>().await;
@@ -269,32 +276,33 @@ async fn batches_04_lost_partition_cancels_the_call_and_its_records_come_again()
     };
     let (result, expired) = timeout(LIMIT, async { tokio::join!(run, expire) }).await?;
     result?;
-    assert_eq!((expired?, batches), (1, vec![Vec::from_iter(0..10); 2]));
+    assert_eq!((expired?, batches.into_inner()), (1, vec![Vec::from_iter(0..10); 2]));
     assert_eq!(fixture.committed().await?, [10]);
     Ok(())
 }
 
 /// The outage opens the circuit breaker, and lasts longer than max.poll.interval.ms.
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_05_outage_repeats_the_batch_and_keeps_the_membership() -> TestResult {
+async fn batches_05_outage_repeats_the_records_and_keeps_the_membership() -> TestResult {
     let fixture = Fixture::start(1, 0..10).await?;
     let mut consumer =
         fixture.member().set("heartbeat.interval.ms", "50").set("max.poll.interval.ms", "2000").build()?;
     consumer.subscribe(["t"])?;
     let processor = consumer.process_batches().max_records(10).max_wait(LIMIT).retry(QUICK_RETRY.attempts(1));
-    let (control, done, mut calls) = (processor.control(), Notify::new(), Vec::new());
+    let (control, done, calls) = (processor.control(), Notify::new(), RefCell::new(Vec::new()));
     let run = processor.dead_letter(&fixture.producer, "dlq").run_until(done.notified(), async |records| {
         let is_open = control.metrics().get("circuit-breaker-open") == Some(1.0);
-        calls.push((records.len(), control.group_metadata().generation, is_open));
-        if calls.len() < 30 {
+        calls.borrow_mut().push((records[0].offset, control.group_metadata().generation, is_open));
+        if calls.borrow().len() < 30 {
             milena::dependency(async { Err::<(), _>("the database is down") }).await?;
         }
         done.notify_one();
         Ok(())
     });
     timeout(LIMIT, run).await??;
+    let calls = calls.into_inner();
     let generation = calls[0].1;
-    assert_eq!(calls, Vec::from_iter((0..30).map(|index| (10, generation, index >= 20))));
+    assert_eq!(calls[..30], Vec::from_iter((0..30).map(|index| (0, generation, index >= 20))));
     assert_eq!((fixture.committed().await?, fixture.dead_letters().await?), (vec![10], vec![]));
     Ok(())
 }
@@ -302,19 +310,19 @@ async fn batches_05_outage_repeats_the_batch_and_keeps_the_membership() -> TestR
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_05_timeout_in_a_dependency_halves_the_batch_and_blames_no_record() -> TestResult {
     let fixture = Fixture::start(1, 0..4).await?;
-    let (done, mut batches) = (Notify::new(), Vec::new());
+    let (done, batches) = (Notify::new(), RefCell::new(Vec::new()));
     let processor =
         fixture.processor(4)?.retry(QUICK_RETRY.attempts(1)).handler_timeout(Duration::from_millis(20));
     let run = processor.run_until(done.notified(), async |records| {
-        batches.push(numbers_of(records)?);
-        if batches.len() <= 4 {
+        batches.borrow_mut().push(numbers_of(&records)?);
+        if batches.borrow().len() <= 4 {
             milena::dependency(pending::<io::Result<()>>()).await?;
         }
         done.notify_one();
         Ok(())
     });
     timeout(LIMIT, run).await??;
-    assert_eq!(batches, [&[0, 1, 2, 3][..], &[0, 1], &[0], &[0], &[0], &[1], &[2, 3]]);
+    assert_eq!(batches.into_inner(), [&[0, 1, 2, 3][..], &[0, 1], &[0], &[0], &[0], &[1, 2], &[3]]);
     assert_eq!(fixture.committed().await?, [4]);
     Ok(())
 }
@@ -324,23 +332,24 @@ async fn batches_05_timeout_in_a_dependency_halves_the_batch_and_blames_no_recor
 async fn batches_06_each_good_record_is_stored_once_and_each_bad_one_is_a_dead_letter() -> TestResult {
     const BAD: [i32; 4] = [0, 77, 78, 199];
     let fixture = Fixture::start(2, 0..200).await?;
-    let (called, mut stored) = (Notify::new(), Vec::new());
+    let (called, stored) = (Notify::new(), RefCell::new(Vec::new()));
     let processor =
         fixture.processor(200)?.retry(QUICK_RETRY.attempts(2)).handler_timeout(Duration::from_millis(20));
     let control = processor.control();
     let run = processor.dead_letter(&fixture.producer, "dlq").run_until(called.notified(), async |records| {
         called.notify_one();
-        let numbers = numbers_of(records)?;
+        let numbers = numbers_of(&records)?;
         match BAD.iter().position(|bad| numbers.contains(bad)) {
             Some(0) => return Err(HandlerError::permanent("the record is invalid")),
             Some(1) => return Err("a constraint is violated".into()),
             Some(2) => panic!("part of a test"),
             Some(_) => pending().await,
-            None => stored.extend(numbers),
+            None => stored.borrow_mut().extend(numbers),
         }
         Ok(())
     });
     timeout(LIMIT, run).await??;
+    let mut stored = stored.into_inner();
     stored.sort_unstable();
     assert_eq!(stored, Vec::from_iter((0..200).filter(|number| !BAD.contains(number))));
     assert_eq!((fixture.committed().await?, fixture.dead_letters().await?), (vec![100, 100], BAD.to_vec()));
@@ -349,11 +358,35 @@ async fn batches_06_each_good_record_is_stored_once_and_each_bad_one_is_a_dead_l
     Ok(())
 }
 
+/// The second name is outside of each batch, so halving has to find that record.
+#[tokio::test(flavor = "multi_thread")]
+async fn batches_12_error_that_names_its_record_spares_the_search() -> TestResult {
+    let fixture = Fixture::start(1, 0..16).await?;
+    let (called, sizes) = (Notify::new(), RefCell::new(Vec::new()));
+    let processor = fixture.processor(16)?.dead_letter(&fixture.producer, "dlq");
+    let run = processor.run_until(called.notified(), async |batch| {
+        called.notify_one();
+        sizes.borrow_mut().push(batch.len());
+        let validate = async {
+            match batch.iter().find(|record| [11, 15].contains(&record.offset)) {
+                Some(record) if record.offset == 11 => Err(HandlerError::bad_record(record, "no money")),
+                Some(_) => Err(HandlerError::bad_record(&ConsumerRecord::new("t", 1, 15), "no money")),
+                None => Ok(()),
+            }
+        };
+        Ok(milena::dependency(validate).await?)
+    });
+    timeout(LIMIT, run).await??;
+    assert_eq!(sizes.into_inner(), [16, 11, 1, 4, 2, 2, 1, 1]);
+    assert_eq!((fixture.committed().await?, fixture.dead_letters().await?), (vec![16], vec![11, 15]));
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_07_bad_record_without_a_dead_letter_topic_ends_the_run_at_its_offset() -> TestResult {
     let fixture = Fixture::start(1, 0..20).await?;
     let run = fixture.processor(10)?.run(async |records| {
-        if numbers_of(records)?.contains(&7) { Err(HandlerError::permanent("no money")) } else { Ok(()) }
+        if numbers_of(&records)?.contains(&7) { Err(HandlerError::permanent("no money")) } else { Ok(()) }
     });
     let error = timeout(LIMIT, run).await?.expect_err("the record is bad");
     assert_eq!((error.offset(), fixture.committed().await?), (Some(7), vec![7]));
@@ -363,7 +396,8 @@ async fn batches_07_bad_record_without_a_dead_letter_topic_ends_the_run_at_its_o
 #[tokio::test]
 async fn batches_08_invalid_settings_are_refused() -> TestResult {
     type Change = fn(BatchProcessor) -> BatchProcessor;
-    let cases: [(Change, &str); 3] = [
+    let cases: [(Change, &str); 4] = [
+        (|processor| processor.max_dead_letters_in_a_row(0), "`max_dead_letters_in_a_row`"),
         (|processor| processor.max_records(0), "`max_records`"),
         (|processor| processor.max_bytes(0), "`max_bytes`"),
         (|processor| processor.drain_timeout(Duration::from_secs(101)), "`max.poll.interval.ms`"),

@@ -5,6 +5,8 @@ mod callback_commits;
 mod callbacks;
 mod commits;
 mod controls;
+mod handler_shapes;
+mod incidents;
 mod lag;
 mod many_members;
 mod processing;

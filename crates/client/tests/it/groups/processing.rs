@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::pin::pin;
 
+use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::blocking::wait;
 use milena::processor::{Backoff, HandlerError, OffsetTracker, Order, Processor};
 use milena::record::Header;
@@ -245,31 +246,36 @@ async fn processor_07_dead_letter_has_the_headers_of_kafka() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn processor_07_large_dead_letter_needs_only_the_limit_that_the_error_names() -> TestResult {
+async fn processor_07_large_dead_letter_waits_for_the_limit_that_the_status_names() -> TestResult {
     let cluster = milena_broker::EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
     cluster.create_topic("small", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).set("max.request.size", "1048576").build()?;
     producer.send(Record::to("t").value(&vec![7; (1 << 20) - 100])).await?.await?;
-    let run = async |topic: &str| {
-        let builder = Consumer::builder(cluster.bootstrap()).group(String::from("g"));
-        let processor = subscribed(builder.set("auto.offset.reset", "earliest"))?.process(Order::ByKey);
-        let failed = Notify::new();
-        let run = processor.dead_letter(&producer, topic).drain_timeout(LIMIT).run_until(
-            failed.notified(),
-            async |_| {
-                failed.notify_one();
-                Err(HandlerError::permanent("no money"))
-            },
-        );
-        run.await
+    let builder = Consumer::builder(cluster.bootstrap()).group(String::from("g"));
+    let processor = subscribed(builder.set("auto.offset.reset", "earliest"))?.process(Order::ByKey);
+    let control = processor.control();
+
+    let repair = async {
+        wait_until(|| control.status().reason.contains("cannot be written")).await?;
+        let status = control.status();
+        assert!(!status.is_ready() && status.is_live(), "{status}");
+
+        let advice = "`max.message.bytes` of that topic to at least ";
+        let (_, rest) = status.reason.split_once(advice).expect(&status.reason);
+        let (needed, _) = rest.split_once(':').expect(&status.reason);
+        let alteration =
+            ConfigAlteration::new(ConfigResource::topic("small")).set("max.message.bytes", needed);
+        Admin::new(cluster.bootstrap())?.incremental_alter_configs([alteration]).await?.all()?;
+        wait_until(|| control.status().is_ready()).await
     };
-    let error = run("small").await.expect_err("the headers do not fit").to_string();
-    let (_, rest) = error.split_once("`max.message.bytes` of that topic to at least ").expect(&error);
-    let (needed, _) = rest.split_once(':').expect(&error);
-    cluster.create_topic_with("large", 1, 1, &[("max.message.bytes", needed)]).await?;
-    run("large").await?;
-    assert_eq!(cluster.records("large").await?.len(), 1);
+    let run =
+        processor.dead_letter(&producer, "small").run(async |_| Err(HandlerError::permanent("no money")));
+    tokio::select! {
+        ended = run => return Err(format!("the run has ended: {ended:?}").into()),
+        repaired = repair => repaired?,
+    }
+    assert_eq!(cluster.records("small").await?.len(), 1);
     Ok(())
 }
 

@@ -8,9 +8,10 @@ use std::time::Duration;
 use super::callback_state::CallbackState;
 use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
+use crate::consumer::processing::ProcessorWatch;
 use crate::consumer::{FetchBuffer, FetchedBatches};
 use crate::error::{Error, Result};
-use crate::sync::{AtomicU64, Event, Mutex, MutexGuard, Ordering};
+use crate::sync::{AtomicU64, Event, Mutex, MutexGuard, OnceLock, Ordering};
 use crate::time::Instant;
 
 /// The maximum number of errors that wait for polls.
@@ -161,6 +162,8 @@ pub(super) struct GroupChannel {
     readable_until: AtomicU64,
     /// Notified when a partition reader is no longer allowed to read or to commit.
     pub(super) reader_rights: Event,
+    /// Set if a processor owns the consumer.
+    pub(super) processor: OnceLock<Arc<ProcessorWatch>>,
 }
 
 impl GroupChannel {
@@ -170,6 +173,7 @@ impl GroupChannel {
             buffer: Arc::clone(buffer),
             readable_until: AtomicU64::new(Instant::FAR_FUTURE.as_nanos()),
             reader_rights: Event::new(),
+            processor: OnceLock::new(),
         }
     }
 
@@ -286,7 +290,12 @@ impl GroupChannel {
 
     /// Returns when the last poll ended, or the running callback began. None while a poll waits. The duration of a callback counts against
     /// max.poll.interval.ms, even if it runs inside a poll.
+    ///
+    /// A processor always has a poll that waits, even while a handler blocks its thread. So for a processor, this is when its task last ran.
     pub(super) fn idle_since(&self) -> Option<Instant> {
+        if let Some(ran_at) = self.processor.get().and_then(|watch| watch.ran_at()) {
+            return Some(ran_at);
+        }
         let state = self.lock();
         state.callbacks.running_since().or(state.polls.idle_since())
     }

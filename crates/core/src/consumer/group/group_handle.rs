@@ -19,6 +19,7 @@ use super::{
 };
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
+use crate::consumer::processing::{ProcessorState, ProcessorWatch, StatusReport};
 use crate::consumer::{
     CommitTrigger, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset,
     PartitionOffsets, RecordOrigin, StartAt, errors,
@@ -410,6 +411,27 @@ impl GroupHandle {
         self.channel.lock().readers.get_or_insert_default().end_reader(partition, now);
         self.channel.reader_rights.notify(usize::MAX);
         self.driver().notify();
+    }
+}
+
+/// A processor that owns the consumer.
+impl GroupHandle {
+    /// Returns the state that the processor shares with the driver.
+    pub fn processor_watch(&self) -> &Arc<ProcessorWatch> {
+        self.channel.processor.get_or_init(Arc::default)
+    }
+
+    /// Returns what a probe must be told about the processor.
+    pub fn processor_status(&self, now: Instant) -> StatusReport {
+        let watch = self.processor_watch();
+        let report = watch.status(now);
+
+        // A processor that is dropped before it has run cannot say so itself, but it closes its consumer.
+        if report.state == ProcessorState::Starting && self.channel.lock().is_closed {
+            watch.end_run("the consumer is closed".to_owned(), now);
+            return watch.status(now);
+        }
+        report
     }
 }
 

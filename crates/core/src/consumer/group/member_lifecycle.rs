@@ -14,6 +14,7 @@ use super::{ConsumerTurn, GroupConfig, GroupMembershipOperation};
 use crate::backoff::RetrySchedule;
 use crate::client::{Completion, Target, UnsentRequest};
 use crate::consumer::errors;
+use crate::consumer::processing::GroupContact;
 use crate::error::Error;
 use crate::metrics::SensorId;
 use crate::network::{OutboundRequest, RequestFailure, RequestToken};
@@ -88,7 +89,8 @@ impl MemberLifecycle {
         if !self.is_member() {
             let may_join = self.presence == MemberPresence::Outside
                 && self.topics.is_resolved()
-                && turn.now >= self.retry.next_at;
+                && turn.now >= self.retry.next_at
+                && self.describe_stalled_processor(turn.now).is_none();
             if may_join && self.channel.begin_membership() {
                 self.presence = MemberPresence::Member;
                 return LifecycleStep::Join;
@@ -100,12 +102,7 @@ impl MemberLifecycle {
             self.channel.wake_stream(turn.now);
         }
         if turn.now >= self.poll_deadline(turn.now) {
-            tracing::warn!(
-                group = self.config.group_id,
-                "the application has not polled for max.poll.interval.ms ({:?}): leaving the group. Lower max.poll.records, \
-                 or raise max.poll.interval.ms",
-                self.config.max_poll_interval
-            );
+            self.warn_of_overdue_poll(turn.now);
             self.channel.lock().polls.is_overdue = true;
             return LifecycleStep::Leave("max.poll.interval.ms is over");
         }
@@ -121,6 +118,41 @@ impl MemberLifecycle {
         }
         self.owned.revoke(self.owned.get().clone(), turn);
         self.advance(turn)
+    }
+
+    /// Returns an explanation if a processor owns the consumer, and its task has not run for max.poll.interval.ms.
+    fn describe_stalled_processor(&self, now: Instant) -> Option<String> {
+        self.channel.processor.get()?.describe_stall(now)
+    }
+
+    fn warn_of_overdue_poll(&self, now: Instant) {
+        let GroupConfig { group_id, max_poll_interval, .. } = &*self.config;
+        match self.describe_stalled_processor(now) {
+            Some(stall) => tracing::warn!(
+                group = group_id,
+                "leaving the group, because max.poll.interval.ms ({max_poll_interval:?}) is over: {stall}"
+            ),
+            None => tracing::warn!(
+                group = group_id,
+                "the application has not polled for max.poll.interval.ms ({max_poll_interval:?}): leaving the group. Lower \
+                 max.poll.records, or raise max.poll.interval.ms"
+            ),
+        }
+    }
+
+    /// Checks on the processor that owns the consumer, if there is one. Returns when the next check is due.
+    fn check_processor(&self, turn: &mut ConsumerTurn<'_>) -> Instant {
+        let Some(watch) = self.channel.processor.get() else { return Instant::FAR_FUTURE };
+
+        let state = self.channel.lock();
+        let polls_assigned_partitions = state.subscription.selection.is_none() && state.polls.running > 0;
+        drop(state);
+
+        // A KIP-848 member joins with epoch 0, and the first generation of a classic group is 1.
+        let is_member = turn.state.group.member.generation > 0 || polls_assigned_partitions;
+        let unanswered_since = self.session.unanswered_since();
+        let failing_read = turn.client.warnings().failing_read().cloned();
+        watch.check(GroupContact { is_member, unanswered_since, failing_read }, turn.now)
     }
 
     /// Begins a turn. After a freeze, it takes back the records that a stream has not returned.
@@ -140,7 +172,7 @@ impl MemberLifecycle {
         if now < self.session.timeout_at() {
             return false;
         }
-        self.session.stop_timeout();
+        self.session.expire();
         let has_partitions = !self.owned.get().is_empty();
         if has_partitions {
             tracing::warn!(
@@ -157,7 +189,7 @@ impl MemberLifecycle {
     }
 
     /// Shows the results of a turn to the application. Returns when the next turn is due.
-    pub(super) fn end_turn(&mut self, turn: &ConsumerTurn<'_>) -> Instant {
+    pub(super) fn end_turn(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         self.channel.publish(&turn.state.group.member);
         // The application may hold records of lost partitions until it has run their callback.
         let is_in_group = self.is_member() || self.channel.has_events();
@@ -170,6 +202,7 @@ impl MemberLifecycle {
             session_turn_at,
             self.wake_stream_at,
             self.channel.replace_readers(turn.now),
+            self.check_processor(turn),
         ];
         let of_member = self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
         always

@@ -41,6 +41,8 @@ enum OutageCheck {
 #[derive(Debug)]
 pub(super) struct MemberSession {
     timeout_at: Option<Instant>,
+    /// When the first of the heartbeats without a response was due. Unlike `timeout_at`, it outlasts the end of the session.
+    unanswered_since: Option<Instant>,
     /// After this time without a turn of the driver, the session may have ended.
     freeze_time: Duration,
     /// The last turn of the driver. None outside of the group.
@@ -57,6 +59,7 @@ impl MemberSession {
         };
         Self {
             timeout_at: None,
+            unanswered_since: None,
             freeze_time: freeze_time.max(FREEZE_MIN),
             last_turn: None,
             check: FreezeCheck::None,
@@ -73,11 +76,22 @@ impl MemberSession {
     /// Notes that a heartbeat waits for its response.
     pub(super) fn await_response(&mut self, config: &GroupConfig, now: Instant) {
         self.timeout_at.get_or_insert(now + config.session_timeout);
+        self.unanswered_since.get_or_insert(now);
     }
 
     /// Notes that the coordinator has responded, or that the membership has ended.
     pub(super) fn stop_timeout(&mut self) {
+        self.expire();
+        self.unanswered_since = None;
+    }
+
+    /// Notes that the session has timed out.
+    pub(super) fn expire(&mut self) {
         (self.timeout_at, self.outage) = (None, OutageCheck::None);
+    }
+
+    pub(super) fn unanswered_since(&self) -> Option<Instant> {
+        self.unanswered_since
     }
 
     /// Notes whether any broker is connected.

@@ -37,7 +37,7 @@ impl CircuitBreaker {
 
     /// Notes that a call of the handler starts.
     #[inline]
-    pub fn note_call(&mut self, now: Instant) {
+    pub(super) fn note_call(&mut self, now: Instant) {
         self.next_probe_at = now + PROBE_INTERVAL;
     }
 
@@ -46,13 +46,17 @@ impl CircuitBreaker {
     pub fn note_success(&mut self) {
         self.outages_in_a_row = 0;
         if std::mem::take(&mut self.has_warned_since_success) {
-            tracing::warn!("a handler has ended without an outage again, so the circuit breaker is closed");
+            tracing::warn!("a handler has ended without an outage again, so its dependency is back");
         }
     }
 
     /// Notes that a call has failed because a dependency is down.
-    pub fn note_outage(&mut self, error: &dyn Display, now: Instant) {
+    pub(super) fn note_outage(&mut self) {
         self.outages_in_a_row = self.outages_in_a_row.saturating_add(1);
+    }
+
+    /// Logs the error of a dependency, unless the last warning is too recent.
+    pub(super) fn warn(&mut self, error: &dyn Display, now: Instant) {
         if now >= self.next_warning_at {
             self.next_warning_at = now + WARNING_INTERVAL;
             self.has_warned_since_success = true;

@@ -8,17 +8,25 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
 use super::circuit_breaker::CircuitBreaker;
+use super::dead_letter_limit::{DeadLetterLimit, LimitEpoch};
+use super::status::{Incident, ProcessorState};
+use super::watch::{CallRecords, OffsetRange, ProcessorWatch};
 use crate::backoff::ExponentialBackoff;
 use crate::cluster::TopicPartition;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::time::Instant;
-use crate::warnings::{Activity, Warnings};
+use crate::warnings::{Activity, WARNING_DELAY, WARNING_INTERVAL, Warnings};
 
 /// The longest backoff after an outage. The circuit breaker protects the dependency, so a longer backoff would only delay the recovery.
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// The first and the longest pause between the writes of a dead letter.
 const DEAD_LETTER_BACKOFF: Duration = Duration::from_millis(100);
 const DEAD_LETTER_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// How long records must wait for a dependency before a probe sees it. A single deadlock or a closed connection is over by then.
+const OUTAGE_PROBE_DELAY: Duration = Duration::from_secs(1);
+
+/// How long a probe still sees that every call has failed, if no further call ends.
+const STREAK_QUIET_TIME: Duration = Duration::from_mins(1);
 
 /// What is to blame for the failure of a handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +37,8 @@ pub enum FailureOrigin {
     Record,
     /// A dependency is down.
     Dependency,
+    /// The call has no `handler_timeout`, and was cancelled after max.poll.interval.ms. Its cause is unknown, so no record is blamed.
+    Stall,
     /// The handler's producer is closed, or has had a fatal error.
     EndedProducer,
 }
@@ -38,10 +48,13 @@ pub enum FailureOrigin {
 pub struct FailureHistory {
     /// The attempts that the record has used.
     attempts: u32,
-    /// The most recent calls that have failed in a row because a dependency was down. They use no attempts.
+    /// The most recent calls that have failed in a row because of an outage. They use no attempts.
     outages: u32,
-    /// When the first attempt failed.
-    failing_since: Option<Instant>,
+    /// When the last call began, and in which epoch.
+    called_at: Instant,
+    limit_epoch: LimitEpoch,
+    /// What a probe is told about the last failure. It has the time of the first one.
+    incident: Option<Arc<Incident>>,
     /// Set when the record has exhausted its retries.
     dead_letter: Option<Box<PendingDeadLetter>>,
 }
@@ -59,6 +72,10 @@ impl FailureHistory {
     pub fn dead_letter(&self) -> Option<(u32, &str)> {
         Some((self.attempts, &self.dead_letter.as_ref()?.message))
     }
+
+    fn failing_since(&self, now: Instant) -> Instant {
+        self.incident.as_ref().map_or(now, |incident| incident.report.since)
+    }
 }
 
 /// What follows for a record after a failure.
@@ -70,28 +87,73 @@ pub enum FailureStep {
     GiveUp(Error),
 }
 
+/// The settings of a [`FailurePolicy`].
+#[derive(Clone, Debug)]
+pub struct FailureRules {
+    /// The pauses between the calls for a record.
+    pub backoff: ExponentialBackoff,
+    /// The attempts of each record. `u32::MAX` never gives up.
+    pub attempts: u32,
+    /// Without this topic, a record whose retries are exhausted ends the run.
+    pub dead_letter_topic: Option<Arc<str>>,
+    /// The number of dead letters without a success in between, after which failures count as an outage. None for no limit.
+    pub max_dead_letters_in_a_row: Option<u32>,
+}
+
 /// The rules for the failures of one run.
 #[derive(Debug)]
 pub struct FailurePolicy {
-    /// The caller asks it before each call, and tells it of calls and successes. The policy tells it of failures.
+    /// The caller asks it before each call, and tells it which successes show the end of an outage. The policy tells it the rest.
     pub breaker: CircuitBreaker,
-    backoff: ExponentialBackoff,
-    attempts: u32,
-    dead_letter_topic: Option<Arc<str>>,
+    rules: FailureRules,
+    limit: DeadLetterLimit,
+    watch: Arc<ProcessorWatch>,
+    /// Set while failures that blame records follow each other without a success.
+    failure_streak: Option<Arc<Incident>>,
     rng: SmallRng,
     warnings: Warnings,
+    next_stall_warning_at: Instant,
 }
 
 impl FailurePolicy {
-    /// Creates a policy that gives each record this many attempts. `u32::MAX` never gives up. `seed` initializes the jitter.
-    pub fn new(
-        backoff: ExponentialBackoff,
-        attempts: u32,
-        dead_letter_topic: Option<Arc<str>>,
-        seed: u64,
-    ) -> Self {
-        let (breaker, rng) = (CircuitBreaker::default(), SmallRng::seed_from_u64(seed));
-        Self { breaker, backoff, attempts, dead_letter_topic, rng, warnings: Warnings::default() }
+    /// Creates a policy that shows its incidents in `watch`. `seed` initializes the jitter.
+    pub fn new(rules: FailureRules, watch: Arc<ProcessorWatch>, seed: u64) -> Self {
+        Self {
+            breaker: CircuitBreaker::default(),
+            limit: DeadLetterLimit::new(rules.max_dead_letters_in_a_row),
+            rules,
+            watch,
+            failure_streak: None,
+            rng: SmallRng::seed_from_u64(seed),
+            warnings: Warnings::default(),
+            next_stall_warning_at: Instant::ORIGIN,
+        }
+    }
+
+    /// Notes that the handler is called for the records with this history.
+    #[inline]
+    pub fn note_call(&mut self, history: &mut FailureHistory, now: Instant) {
+        self.breaker.note_call(now);
+        history.called_at = now;
+        history.limit_epoch = self.limit.epoch();
+    }
+
+    /// Notes that a handler has returned `Ok`. Nothing else resets the count of dead letters.
+    #[inline]
+    pub fn note_success(&mut self) {
+        self.limit.note_success();
+        self.failure_streak = None;
+    }
+
+    /// Whether the failure of the last call for these records blames none of them.
+    pub(super) fn is_outage(&self, history: &FailureHistory, origin: FailureOrigin) -> bool {
+        match origin {
+            FailureOrigin::Dependency | FailureOrigin::Stall => true,
+            FailureOrigin::Unknown | FailureOrigin::Record => {
+                self.limit.was_reached_since(history.limit_epoch)
+            }
+            FailureOrigin::EndedProducer => false,
+        }
     }
 
     /// Decides what follows after a call has failed for the record at this offset. Only an outage does not use up an attempt.
@@ -103,21 +165,27 @@ impl FailurePolicy {
         error: &dyn Display,
         now: Instant,
     ) -> FailureStep {
-        if origin == FailureOrigin::Dependency {
-            return FailureStep::RetryAt(self.note_outage(history, error, now));
+        if self.is_outage(history, origin) {
+            let records = [OffsetRange::of_record(partition, offset)];
+            return FailureStep::RetryAt(self.note_outage(history, &records, origin, error, now));
         }
-        self.note_end_of_outage(history);
+
+        self.note_blame(history, error, now);
         history.attempts = history.attempts.saturating_add(1);
         let attempts = history.attempts;
-        if origin == FailureOrigin::Unknown && (attempts < self.attempts || self.attempts == u32::MAX) {
-            let pause = self.backoff.after(attempts - 1, &mut self.rng);
+        let has_attempts_left = attempts < self.rules.attempts || self.rules.attempts == u32::MAX;
+        if origin == FailureOrigin::Unknown && has_attempts_left {
+            let pause = self.rules.backoff.after(attempts - 1, &mut self.rng);
             tracing::info!(%partition, offset, attempts, %error, "a handler failed: retrying in {pause:?}");
-            let since = *history.failing_since.get_or_insert(now);
+
             let cause = format_args!("attempt {attempts} at offset {offset} failed: {error}");
-            self.warnings.note_failing(Activity::Handle, partition, cause, since, now);
+            self.warnings.note_failing(Activity::Handle, partition, cause, history.failing_since(now), now);
+            let reason = format!("attempt {attempts} for offset {offset} of {partition} failed: {error}");
+            self.show_incident(history, ProcessorState::WaitingForDependency, reason, WARNING_DELAY, now);
             return FailureStep::RetryAt(now + pause);
         }
-        let reason = match &self.dead_letter_topic {
+
+        let reason = match &self.rules.dead_letter_topic {
             // If the dead letters have a producer of their own, the whole input would otherwise end up in their topic.
             _ if origin == FailureOrigin::EndedProducer => "all other records would fail too",
             None => "the processor has no dead-letter topic",
@@ -125,6 +193,8 @@ impl FailurePolicy {
             Some(topic) if *topic == partition.topic => "it is already in the dead-letter topic",
             Some(topic) => {
                 tracing::warn!(%partition, offset, attempts, %error, "sending a record to the dead-letter topic {topic}");
+                self.limit.note_dead_letter();
+                history.incident = None;
                 history.dead_letter = Some(Box::new(PendingDeadLetter {
                     message: error.to_string(),
                     failed_writes: 0,
@@ -139,28 +209,94 @@ impl FailurePolicy {
         FailureStep::GiveUp(Error::other(text).at(partition).at_offset(offset))
     }
 
-    /// Returns the time of the retry.
+    /// Notes a failure that [is an outage](Self::is_outage), and returns the time of the retry.
     pub(super) fn note_outage(
         &mut self,
         history: &mut FailureHistory,
+        records: &[OffsetRange],
+        origin: FailureOrigin,
         error: &dyn Display,
         now: Instant,
     ) -> Instant {
-        self.breaker.note_outage(error, now);
-        let pause = self.backoff.after(history.outages, &mut self.rng);
+        self.breaker.note_outage();
+
+        let failure = format!("the call for {} failed: {error}", CallRecords(records));
+        match origin {
+            FailureOrigin::Stall => {
+                if now >= self.next_stall_warning_at {
+                    self.next_stall_warning_at = now + WARNING_INTERVAL;
+                    tracing::warn!("{failure}");
+                }
+                self.show_incident(history, ProcessorState::Stuck, failure, Duration::ZERO, now);
+            }
+            FailureOrigin::Dependency => {
+                self.breaker.warn(&failure, now);
+                let reason = format!("a dependency is unavailable: {failure}");
+                self.show_incident(
+                    history,
+                    ProcessorState::WaitingForDependency,
+                    reason,
+                    OUTAGE_PROBE_DELAY,
+                    now,
+                );
+            }
+            // A restart would allow as many dead letters again. So this state must not fail a liveness probe.
+            FailureOrigin::Unknown | FailureOrigin::Record | FailureOrigin::EndedProducer => {
+                let reason = format!("{}. Most recently, {failure}", self.limit.explain());
+                self.limit.warn(&reason, now);
+                self.show_incident(
+                    history,
+                    ProcessorState::WaitingForDependency,
+                    reason,
+                    Duration::ZERO,
+                    now,
+                );
+            }
+        }
+
+        let pause = self.rules.backoff.after(history.outages, &mut self.rng);
         history.outages = history.outages.saturating_add(1);
         now + pause.min(OUTAGE_BACKOFF_MAX)
     }
 
-    /// Notes a failure that is no outage. If the same records hit an outage last time and have now got past it, the dependency is back. The
-    /// failure of any other record proves nothing, because it may fail before it makes a call.
-    pub(super) fn note_end_of_outage(&mut self, history: &mut FailureHistory) {
+    /// Notes a failure that is no outage.
+    pub(super) fn note_blame(&mut self, history: &mut FailureHistory, error: &dyn Display, now: Instant) {
+        // If the same records hit an outage last time and have now got past it, the dependency is back. The failure of any other record
+        // proves nothing, because it may fail before it makes a call.
         if std::mem::take(&mut history.outages) > 0 {
             self.breaker.note_success();
+            history.incident = None;
         }
+
+        // A slow handler or a quiet topic can take hours to reach the limit of dead letters, and a probe should not have to wait for that.
+        // So it sees failures that continue for ten seconds without a success. They fade after a quiet time, because a few bad records may
+        // have been the last ones in the topic. That time must outlast the next call, which may be as slow as this one.
+        let since = self.failure_streak.as_ref().map_or(now, |streak| streak.report.since);
+        let delay = if now >= since + WARNING_DELAY { Duration::ZERO } else { Duration::MAX };
+        let expires_at = now + (now - history.called_at) + STREAK_QUIET_TIME;
+
+        let reason = format!("every call of the handler fails, most recently with: {error}");
+        let streak = Incident::new(ProcessorState::WaitingForDependency, reason, since, delay);
+        self.failure_streak = Some(self.watch.open_incident(Incident { expires_at, ..streak }));
+    }
+
+    /// Replaces the incident of these records, and keeps the time of their first failure.
+    fn show_incident(
+        &self,
+        history: &mut FailureHistory,
+        state: ProcessorState,
+        reason: String,
+        delay: Duration,
+        now: Instant,
+    ) {
+        let incident = Incident::new(state, reason, history.failing_since(now), delay);
+        history.incident = Some(self.watch.open_incident(incident));
     }
 
     /// Decides what follows after the dead letter of the record at this offset was not written.
+    ///
+    /// Even a refusal that no retry can cure by itself is retried, because an operator can grant the permission or raise the topic's limit.
+    /// Ending the run would pass the record to the next instance, which would end too.
     pub fn note_failed_write(
         &mut self,
         history: &mut FailureHistory,
@@ -169,19 +305,24 @@ impl FailurePolicy {
         now: Instant,
     ) -> FailureStep {
         let Some(pending) = &mut history.dead_letter else { return FailureStep::GiveUp(error) };
-        if error.is_retriable() {
-            let backoff = ExponentialBackoff::new(DEAD_LETTER_BACKOFF, DEAD_LETTER_BACKOFF_MAX);
-            let pause = backoff.after(pending.failed_writes, &mut self.rng);
-            pending.failed_writes = pending.failed_writes.saturating_add(1);
-            let cause = format_args!("the record at offset {offset} waits: {error}");
-            self.warnings.note_failing(Activity::DeadLetter, partition, cause, pending.created_at, now);
-            return FailureStep::RetryAt(now + pause);
-        }
-        let topic = self.dead_letter_topic.as_deref().unwrap_or_default();
+        let topic = self.rules.dead_letter_topic.as_deref().unwrap_or_default();
         let context = format!(
             "the record at offset {offset} of {partition} failed ({}), and cannot be written to the dead-letter topic `{topic}`",
             pending.message
         );
-        FailureStep::GiveUp(error.context(context).at(partition).at_offset(offset))
+        let has_producer_ended = error.is_fatal() || error.kind() == ErrorKind::Closed;
+        if has_producer_ended {
+            return FailureStep::GiveUp(error.context(context).at(partition).at_offset(offset));
+        }
+
+        let backoff = ExponentialBackoff::new(DEAD_LETTER_BACKOFF, DEAD_LETTER_BACKOFF_MAX);
+        let pause = backoff.after(pending.failed_writes, &mut self.rng);
+        pending.failed_writes = pending.failed_writes.saturating_add(1);
+
+        let cause = format_args!("the record at offset {offset} waits: {error}");
+        self.warnings.note_failing(Activity::DeadLetter, partition, cause, pending.created_at, now);
+        let reason = format!("{context}: {error}");
+        self.show_incident(history, ProcessorState::WaitingForDependency, reason, Duration::ZERO, now);
+        FailureStep::RetryAt(now + pause)
     }
 }

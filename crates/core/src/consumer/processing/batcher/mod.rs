@@ -8,28 +8,35 @@
 //!    letter is acknowledged. Commits contain only stored positions.
 //! 3. **The queue has at most two batches.** The open one fills until it reaches `max_records` or `max_bytes`. It is closed when the batch
 //!    before it is finished, and it is full, has waited for `max_wait`, or has records of a partition that is being drained.
-//! 4. **An outage blames no record.** The same batch is tried again after a backoff. If the outage was a timeout, the batch is halved too,
-//!    because it may be too large for the dependency.
-//! 5. **Any other failure halves the batch,** and the halves take its place in the queue. Only a record that is alone uses up attempts, and
-//!    can become a dead letter. For example, if only c is bad, the calls get abcd, ab, cd, c, and after the dead letter of c, d.
+//! 4. **An outage blames no record.** The front of the queue is tried again after a backoff. The batch may be too large for the dependency, so
+//!    repeated failures and timeouts shorten the calls until successes lengthen them again (`call_size.rs`). That resets neither the backoff
+//!    nor the circuit breaker. At the limit of dead letters, every failure is an outage.
+//! 5. **Any other failure splits the batch,** and the pieces take its place in the queue. Only a record that is alone uses up attempts, and
+//!    can become a dead letter. If the error names a record, that one is cut out. Otherwise the batch is halved. For example, if only c is
+//!    bad, the calls get abcd, ab, cd, c, and after the dead letter of c, d. If the error names c, they get abcd, ab, c and d.
 //! 6. **A partition leaves the queue with all of its records,** when it is lost, when its drain times out, or when one of its records ends
 //!    the run. It is not polled again, so no later record can move its position past those that have left. A call that has some of them is
 //!    cancelled first, and is then repeated with the other partitions.
 //!
 //! `model.rs` checks these rules with generated sequences of events.
 
+mod call_size;
 #[cfg(test)]
 mod model;
 mod pending_batch;
 
-use std::collections::VecDeque;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use call_size::CallSize;
 use pending_batch::PendingBatch;
 pub use pending_batch::PolledRecords;
 
 use super::failure_policy::{FailureOrigin, FailurePolicy, FailureStep};
 use super::reader_set::{CommitRules, ReaderAction, ReaderEvent, ReaderId, ReaderSet, ReaderState};
+use super::watch::OffsetRange;
 use super::work_counts::WorkCounts;
 use crate::error::{Error, Result};
 use crate::invariant::bug;
@@ -60,14 +67,23 @@ pub enum BatchAction<Position> {
 /// The records for one call of the handler, or the record for one write of a dead letter. Return it with [`Batcher::complete_call`].
 #[derive(Debug)]
 pub struct BatchCall<Record> {
-    records: Vec<Record>,
+    /// Shared with the handler. The batcher takes the memory back unless the handler has kept a reference.
+    records: Arc<Vec<Record>>,
+    ranges: Vec<OffsetRange>,
     dead_letter: Option<(u32, String)>,
+    /// Whether the limit on the size has cut these records from the front of a larger batch.
+    is_shortened: bool,
 }
 
 impl<Record> BatchCall<Record> {
     /// Returns the records. There is at least one.
-    pub fn records(&self) -> &[Record] {
+    pub fn records(&self) -> &Arc<Vec<Record>> {
         &self.records
+    }
+
+    /// Returns the offsets of the records, with one range for each partition.
+    pub fn ranges(&self) -> &[OffsetRange] {
+        &self.ranges
     }
 
     /// Returns the record, its number of attempts and the handler's last error, if the caller must write a dead letter.
@@ -84,6 +100,8 @@ pub enum BatchOutcome {
     Finished,
     /// The handler has failed with this message.
     Failed(FailureOrigin, String),
+    /// The handler has failed with this message, and has blamed the record at this index of the call.
+    BadRecord(usize, String),
     /// The handler has timed out while it waited for a dependency.
     DependencyTimedOut(String),
     /// The dead letter was not written.
@@ -108,7 +126,7 @@ struct QueuedPartition {
 pub struct Batcher<P: PolledRecords> {
     limits: BatchLimits,
     readers: ReaderSet<QueuedPartition>,
-    /// The closed batch, or the pieces into which it was halved. The first one is next, or is in the running call.
+    /// The closed batch, or the pieces into which it was split. The first one is next, or is in the running call.
     closed: VecDeque<PendingBatch<P>>,
     open: PendingBatch<P>,
     /// A poll whose records did not all fit into the open batch.
@@ -116,6 +134,7 @@ pub struct Batcher<P: PolledRecords> {
     /// The memory of a finished batch, for the next one.
     spare: Vec<P::Record>,
     is_calling: bool,
+    call_size: CallSize,
     policy: FailurePolicy,
     actions: VecDeque<BatchAction<P::Position>>,
     totals: WorkCounts,
@@ -133,6 +152,7 @@ impl<P: PolledRecords> Batcher<P> {
             polled: None,
             spare: Vec::new(),
             is_calling: false,
+            call_size: CallSize::new(limits.max_records),
             policy,
             actions: VecDeque::new(),
             totals: WorkCounts::default(),
@@ -259,60 +279,138 @@ impl<P: PolledRecords> Batcher<P> {
         if self.closed.is_empty() {
             self.closed.push_back(std::mem::replace(&mut self.open, PendingBatch::new()));
         }
+        let is_shortened = self.split_front(self.call_size.limit());
+        let ranges = self.ranges_of_front();
+
         let batch = self.closed.front_mut()?;
         let dead_letter =
             batch.failures.dead_letter().map(|(attempts, message)| (attempts, message.to_owned()));
         if dead_letter.is_none() {
-            self.policy.breaker.note_call(now);
+            self.policy.note_call(&mut batch.failures, now);
             self.totals.retries += u64::from(batch.retry_at.is_some());
             self.totals.in_work = batch.records.len();
         }
         self.is_calling = true;
-        Some(BatchCall { records: std::mem::take(&mut batch.records), dead_letter })
+        let records = Arc::new(std::mem::take(&mut batch.records));
+        Some(BatchCall { records, ranges, dead_letter, is_shortened })
+    }
+
+    /// Splits the first piece of the queue before the record with this index. Returns false if one of the two pieces would be empty.
+    fn split_front(&mut self, index: usize) -> bool {
+        let Some(batch) = self.closed.front_mut() else { return false };
+        if index == 0 || index >= batch.records.len() {
+            return false;
+        }
+        let rest = batch.split_off(index);
+        self.closed.insert(1, rest);
+        true
+    }
+
+    fn ranges_of_front(&mut self) -> Vec<OffsetRange> {
+        let Some(batch) = self.closed.front() else { return Vec::new() };
+        let offset_at = |index: usize| P::offset_of(P::position_after(&batch.records[index])) - 1;
+        let mut ranges = BTreeMap::new();
+        let mut start = 0;
+
+        for part in &batch.parts {
+            let last = offset_at(start + part.len - 1);
+            match (ranges.entry(part.reader), self.readers.get_mut(part.reader)) {
+                (Entry::Vacant(entry), Some(reader)) => {
+                    entry.insert(OffsetRange {
+                        partition: reader.partition.clone(),
+                        first: offset_at(start),
+                        last,
+                    });
+                }
+                (Entry::Occupied(entry), Some(_)) => entry.into_mut().last = last,
+                (_, None) => bug!("a batch has records of the released {:?}", part.reader),
+            }
+            start += part.len;
+        }
+        ranges.into_values().collect()
     }
 
     /// Takes a call back, with its outcome.
-    pub fn complete_call(&mut self, call: BatchCall<P::Record>, outcome: BatchOutcome, now: Instant) {
+    pub fn complete_call(&mut self, call: BatchCall<P::Record>, outcome: BatchOutcome, now: Instant)
+    where
+        P::Record: Clone,
+    {
         (self.is_calling, self.totals.in_work) = (false, 0);
         let Some(batch) = self.closed.front_mut() else { return bug!("a call has ended without a batch") };
-        batch.records = call.records;
-        let (Some(record), Some(part)) = (batch.records.first(), batch.parts.first()) else {
-            return bug!("a call had no records");
-        };
-        let Some(reader) = self.readers.get_mut(part.reader) else {
-            return bug!("a call had a released partition");
-        };
-        let first_record = (&reader.partition, P::offset_of(P::position_after(record)) - 1);
-        let (len, history) = (batch.records.len(), &mut batch.failures);
-        let (step, must_halve) = match outcome {
+        let Some(first) = call.ranges.first() else { return bug!("a call had no records") };
+        batch.records = Arc::unwrap_or_clone(call.records);
+        let len = batch.records.len();
+        let first_record = (&first.partition, first.first);
+
+        let mut is_timeout = false;
+        let mut bad_index = None;
+        let (origin, error) = match outcome {
             BatchOutcome::Finished => return self.finish_front(),
             BatchOutcome::Cancelled => return,
-            BatchOutcome::DependencyTimedOut(error) => {
-                if len > 1 {
-                    tracing::warn!(%error, "halving a batch of {len} records: if its dependency is healthy, lower `max_records`");
-                }
-                (FailureStep::RetryAt(self.policy.note_outage(history, &error, now)), len > 1)
-            }
-            BatchOutcome::Failed(FailureOrigin::Unknown | FailureOrigin::Record, error) if len > 1 => {
-                tracing::info!(%error, "a handler failed: halving its batch of {len} records");
-                self.policy.note_end_of_outage(history);
-                (FailureStep::RetryAt(now), true)
-            }
-            BatchOutcome::Failed(origin, error) => {
-                (self.policy.note_failure(history, first_record, origin, &error, now), false)
-            }
             BatchOutcome::NotWritten(error) => {
-                (self.policy.note_failed_write(history, first_record, error, now), false)
+                let step = self.policy.note_failed_write(&mut batch.failures, first_record, error, now);
+                return self.apply_step(step, now);
+            }
+            BatchOutcome::Failed(origin, error) => (origin, error),
+            BatchOutcome::BadRecord(index, error) => {
+                bad_index = Some(index).filter(|index| *index < len);
+                (FailureOrigin::Record, error)
+            }
+            BatchOutcome::DependencyTimedOut(error) => {
+                is_timeout = true;
+                (FailureOrigin::Dependency, error)
             }
         };
-        match step {
-            FailureStep::RetryAt(at) => {
-                batch.retry_at = Some(at);
-                if must_halve {
-                    let second_half = batch.split_in_half();
-                    self.closed.insert(1, second_half);
-                }
+
+        if self.policy.is_outage(&batch.failures, origin) {
+            let retry_at = self.policy.note_outage(&mut batch.failures, &call.ranges, origin, &error, now);
+            batch.retry_at = Some(retry_at);
+            self.shorten_calls(len, is_timeout || origin == FailureOrigin::Stall, call.is_shortened);
+        } else if len > 1 && origin != FailureOrigin::EndedProducer {
+            tracing::info!(%error, "a handler failed: splitting its batch of {len} records");
+            self.policy.note_blame(&mut batch.failures, &error, now);
+            batch.retry_at = Some(now);
+
+            // A named record is not condemned at once, but gets a call of its own after the records before it. So the finished records
+            // remain a prefix, and a handler that names the wrong record, or one that only conflicts with its neighbour, loses nothing.
+            if let Some(index) = bad_index {
+                self.split_front(index + 1);
+                self.split_front(index);
+            } else {
+                self.split_front(len / 2);
             }
+        } else {
+            let step = self.policy.note_failure(&mut batch.failures, first_record, origin, &error, now);
+            self.apply_step(step, now);
+        }
+    }
+
+    /// Adapts the size of the next calls after a call with this many records has met an outage.
+    fn shorten_calls(&mut self, len: usize, is_timeout: bool, was_shortened: bool) {
+        self.call_size.note_outage(len, is_timeout);
+        let limit = self.call_size.limit();
+        if limit < len {
+            tracing::info!(
+                "a batch of {len} records may be too large for its dependency: retrying with {limit}"
+            );
+        }
+
+        // Put the records back, or each halving would leave a fragment that needs a small call after the outage. A single record stays
+        // alone, because it may have used attempts, which no other record must inherit.
+        if was_shortened
+            && len > 1
+            && let Some(rest) = self.closed.remove(1)
+            && let Some(batch) = self.closed.front_mut()
+        {
+            batch.append(rest);
+        }
+    }
+
+    /// Applies the policy's decision to the first piece of the queue.
+    fn apply_step(&mut self, step: FailureStep, now: Instant) {
+        let Some(batch) = self.closed.front_mut() else { return bug!("a call has failed without a batch") };
+        match step {
+            FailureStep::RetryAt(at) => batch.retry_at = Some(at),
             // The other partitions are still flushed, as in any shutdown.
             FailureStep::GiveUp(error) => {
                 let failed = batch.readers();
@@ -328,7 +426,9 @@ impl<P: PolledRecords> Batcher<P> {
             self.totals.dead_letters += 1;
         } else {
             self.totals.successes += batch.records.len() as u64;
+            self.policy.note_success();
             self.policy.breaker.note_success();
+            self.call_size.note_success(batch.records.len());
         }
         for part in batch.parts {
             let Some(reader) = self.readers.get_mut(part.reader) else {

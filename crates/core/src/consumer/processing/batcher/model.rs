@@ -1,7 +1,7 @@
 //! Plays generated events against a [`Batcher`], and checks its rules with a model that keeps the books for each single record.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::backoff::ExponentialBackoff;
 use crate::cluster::TopicPartition;
+use crate::consumer::processing::{CallLimits, FailureRules, GroupContact, ProcessorState, ProcessorWatch};
 use crate::error::ErrorKind;
 
 const SEEDS: Range<u64> = 0..1_500;
@@ -82,21 +83,46 @@ struct Play {
     next_id: usize,
     call: Option<BatchCall<TestRecord>>,
     /// The records of the last call that has failed, and how many of them the next call must get.
-    expected: Option<(Vec<TestRecord>, usize)>,
+    expected: Option<(Vec<TestRecord>, RangeInclusive<usize>)>,
     /// The attempts that each record has used while it was alone, and whether one of its errors was permanent.
     attempts: BTreeMap<usize, (u32, bool)>,
+    rules: FailureRules,
+    watch: Arc<ProcessorWatch>,
+    /// The dead letters and the outages since the last success of the handler.
+    dead_letters_in_a_row: u32,
+    outages_in_a_row: u32,
+    /// Whether an outage may have made the calls shorter than their batches.
+    may_be_shortened: bool,
+}
+
+fn rules(has_dead_letters: bool) -> FailureRules {
+    FailureRules {
+        backoff: ExponentialBackoff::new(PAUSE, PAUSE),
+        attempts: ATTEMPTS,
+        dead_letter_topic: has_dead_letters.then(|| "dlq".into()),
+        max_dead_letters_in_a_row: None,
+    }
 }
 
 impl Play {
-    fn new(limits: BatchLimits, has_dead_letters: bool) -> Self {
+    fn new(limits: BatchLimits, rules: FailureRules) -> Self {
         let commits = CommitRules {
             drain_timeout: DRAIN,
             commit_timeout: DRAIN,
             revoked_commit_timeout: DRAIN,
             commit_interval: Some(PAUSE),
         };
-        let topic = has_dead_letters.then(|| "dlq".into());
-        let policy = FailurePolicy::new(ExponentialBackoff::new(PAUSE, PAUSE), ATTEMPTS, topic, 1);
+        let watch = Arc::<ProcessorWatch>::default();
+        watch.begin_run(
+            CallLimits { handler_timeout: None, max_poll_interval: Duration::MAX },
+            Instant::ORIGIN,
+        );
+        watch.check(
+            GroupContact { is_member: true, unanswered_since: None, failing_read: None },
+            Instant::ORIGIN,
+        );
+
+        let policy = FailurePolicy::new(rules.clone(), Arc::clone(&watch), 1);
         Self {
             batcher: Batcher::new(limits, commits, policy),
             limits,
@@ -106,7 +132,16 @@ impl Play {
             call: None,
             expected: None,
             attempts: BTreeMap::new(),
+            rules,
+            watch,
+            dead_letters_in_a_row: 0,
+            outages_in_a_row: 0,
+            may_be_shortened: false,
         }
+    }
+
+    fn state(&self) -> ProcessorState {
+        self.watch.status(self.now).state
     }
 
     fn assign(&mut self, reader: ReaderId) {
@@ -164,7 +199,7 @@ impl Play {
                 BatchAction::Reader(action) => self.run_reader_action(action),
             }
         }
-        let mut in_call = self.call.iter().flat_map(BatchCall::records);
+        let mut in_call = self.call.iter().flat_map(|call| call.records().iter());
         assert!(!in_call.any(|record| self.is_gone(record.reader)), "a call was not cancelled");
         let counts = self.batcher.counts();
         assert!(
@@ -194,7 +229,7 @@ impl Play {
         let (ReaderAction::CommitLast(reader) | ReaderAction::Release(reader)) = action else {
             return self.batcher.handle_event(ReaderEvent::Committed(Ok(())), self.now);
         };
-        let mut in_call = self.call.iter().flat_map(BatchCall::records);
+        let mut in_call = self.call.iter().flat_map(|call| call.records().iter());
         assert!(in_call.all(|record| record.reader != reader), "{action:?} during a call");
         if let ReaderAction::Release(_) = action {
             let partition = self.partitions.remove(&reader).unwrap();
@@ -222,12 +257,20 @@ impl Play {
                 "called for a partition that is gone"
             );
             let oldest = partition.unfinished.iter().take(own.clone().count());
-            assert!(own.eq(oldest), "{records:?} are not the oldest unfinished records");
+            assert!(own.clone().eq(oldest), "{records:?} are not the oldest unfinished records");
+
+            let offsets = Vec::from_iter(own.map(|record| record.offset));
+            let partition = TopicPartition::new("t", reader.0.try_into().unwrap());
+            let range = OffsetRange { partition, first: offsets[0], last: offsets[offsets.len() - 1] };
+            assert!(call.ranges().contains(&range), "{:?} for {records:?}", call.ranges());
         }
-        if let Some((failed, len)) = self.expected.take()
+        if let Some((failed, lens)) = self.expected.take()
             && !failed.iter().any(|record| self.is_gone(record.reader))
         {
-            assert_eq!(records, &failed[..len]);
+            assert!(
+                lens.contains(&records.len()) && failed.starts_with(records),
+                "{records:?} after {failed:?}"
+            );
         }
         let (attempts, is_permanent) = self.attempts.get(&records[0].id).copied().unwrap_or_default();
         let is_exhausted = is_permanent || attempts >= ATTEMPTS;
@@ -238,27 +281,87 @@ impl Play {
         Some(offsets)
     }
 
-    fn complete(&mut self, outcome: BatchOutcome) {
-        let call = self.call.take().expect("a call runs");
-        let records = call.records().to_vec();
-        let half = (records.len() / 2).max(1);
-        let next_len = match &outcome {
+    /// Applies the rules to the outcome of a call. Returns how many of its records the next call must get, unless they are finished.
+    fn judge(
+        &mut self,
+        call: &BatchCall<TestRecord>,
+        outcome: &BatchOutcome,
+    ) -> Option<RangeInclusive<usize>> {
+        let records = call.records();
+        let len = records.len();
+        let half = (len / 2).max(1);
+
+        let (origin, named) = match outcome {
             BatchOutcome::Finished => {
-                for record in &records {
+                for record in records.iter() {
                     self.partitions.get_mut(&record.reader).unwrap().unfinished.pop_front();
                 }
-                None
+                if call.dead_letter().is_none() {
+                    self.dead_letters_in_a_row = 0;
+                    self.outages_in_a_row = 0;
+                }
+                return None;
             }
-            BatchOutcome::Failed(FailureOrigin::Dependency, _) => Some(records.len()),
-            BatchOutcome::Failed(origin, _) if records.len() == 1 => {
-                let (attempts, is_permanent) = self.attempts.entry(records[0].id).or_default();
-                (*attempts, *is_permanent) = (*attempts + 1, *origin == FailureOrigin::Record);
-                Some(1)
+            BatchOutcome::NotWritten(_) | BatchOutcome::Cancelled => return Some(len..=len),
+            BatchOutcome::DependencyTimedOut(_) => (FailureOrigin::Dependency, None),
+            BatchOutcome::Failed(origin, _) => (*origin, None),
+            BatchOutcome::BadRecord(index, _) => {
+                (FailureOrigin::Record, Some(*index).filter(|index| *index < len))
             }
-            _ => Some(half),
         };
-        self.expected = next_len.map(|len| (records, len));
+
+        if matches!(origin, FailureOrigin::Dependency | FailureOrigin::Stall) || self.is_at_limit() {
+            self.outages_in_a_row += 1;
+            let is_timeout =
+                origin == FailureOrigin::Stall || matches!(outcome, BatchOutcome::DependencyTimedOut(_));
+            let must_shrink = is_timeout || self.outages_in_a_row >= 3;
+            let lens = match (must_shrink, self.may_be_shortened) {
+                (false, false) => len..=len,
+                (true, false) => half..=half,
+                // A size that fails right after it was doubled returns to the one before.
+                (false, true) => half..=len,
+                (true, true) => half..=(len - 1).max(1),
+            };
+            self.may_be_shortened |= must_shrink;
+            return Some(lens);
+        }
+
+        if len == 1 {
+            let (attempts, is_permanent) = self.attempts.entry(records[0].id).or_default();
+            *attempts += 1;
+            *is_permanent = origin == FailureOrigin::Record;
+            let is_exhausted = *is_permanent || *attempts >= ATTEMPTS;
+            self.dead_letters_in_a_row += u32::from(is_exhausted && self.rules.dead_letter_topic.is_some());
+        }
+        let next_len = named.map_or(half, |index| index.max(1));
+        Some(next_len..=next_len)
+    }
+
+    fn is_at_limit(&self) -> bool {
+        self.rules.max_dead_letters_in_a_row.is_some_and(|max| self.dead_letters_in_a_row >= max)
+    }
+
+    /// Returns what a probe must see at once after this outcome, if the rules say.
+    fn state_after(&self, outcome: &BatchOutcome) -> Option<ProcessorState> {
+        match outcome {
+            BatchOutcome::Failed(FailureOrigin::Stall, _) => Some(ProcessorState::Stuck),
+            BatchOutcome::NotWritten(_) => Some(ProcessorState::WaitingForDependency),
+            BatchOutcome::Failed(FailureOrigin::Unknown | FailureOrigin::Record, _)
+            | BatchOutcome::BadRecord(..) => {
+                self.is_at_limit().then_some(ProcessorState::WaitingForDependency)
+            }
+            BatchOutcome::Finished if self.batcher.totals.in_work > 0 => Some(ProcessorState::Working),
+            _ => None,
+        }
+    }
+
+    fn complete(&mut self, outcome: BatchOutcome) {
+        let call = self.call.take().expect("a call runs");
+        let state = self.state_after(&outcome);
+        self.expected = self.judge(&call, &outcome).map(|lens| (call.records().to_vec(), lens));
         self.batcher.complete_call(call, outcome, self.now);
+        assert!(state.is_none_or(|state| state == self.state()), "{:?}", self.watch.status(self.now));
+
         if self.batcher.readers.is_stopping() {
             // The failed records may have ended the run.
             self.expected = None;
@@ -303,14 +406,19 @@ impl Play {
 
     fn random_outcome(&self, rng: &mut SmallRng) -> BatchOutcome {
         let is_dead_letter = self.call.as_ref().is_some_and(|call| call.dead_letter().is_some());
-        match rng.random_range(0..8) {
-            0..4 => BatchOutcome::Finished,
+        match rng.random_range(0..12) {
+            0..5 => BatchOutcome::Finished,
+            5 if is_dead_letter => {
+                BatchOutcome::NotWritten(Error::new(ErrorKind::RecordTooLarge, "too large"))
+            }
             _ if is_dead_letter => {
                 BatchOutcome::NotWritten(Error::new(ErrorKind::Timeout, "no leader").retriable(true))
             }
-            4 => failed(FailureOrigin::Unknown),
-            5 => failed(FailureOrigin::Record),
-            6 => failed(FailureOrigin::Dependency),
+            5 => failed(FailureOrigin::Unknown),
+            6 => failed(FailureOrigin::Record),
+            7 | 8 => failed(FailureOrigin::Dependency),
+            9 => failed(FailureOrigin::Stall),
+            10 => BatchOutcome::BadRecord(rng.random_range(0..6), "no money".into()),
             _ => BatchOutcome::DependencyTimedOut("too slow".into()),
         }
     }
@@ -352,7 +460,9 @@ fn play_seed(seed: u64, has_endings: bool) -> Play {
         max_bytes: rng.random_range(1..100),
         max_wait: Duration::from_millis(rng.random_range(0..100)),
     };
-    let mut play = Play::new(limits, !has_endings || rng.random());
+    let max_dead_letters_in_a_row = [None, Some(1), Some(2)][rng.random_range(0..3)];
+    let rules = FailureRules { max_dead_letters_in_a_row, ..rules(!has_endings || rng.random()) };
+    let mut play = Play::new(limits, rules);
     for _ in 0..rng.random_range(10..150) {
         play.play_random_event(&mut rng, has_endings);
     }
@@ -361,8 +471,12 @@ fn play_seed(seed: u64, has_endings: bool) -> Play {
 
 /// Returns a batcher for four records at a time, whose only partition has delivered this many.
 fn with_records(count: usize, has_dead_letters: bool) -> Play {
-    let limits = BatchLimits { max_records: 4, max_bytes: 100, max_wait: DRAIN * 5 };
-    let mut play = Play::new(limits, has_dead_letters);
+    with_backlog(count, 4, rules(has_dead_letters))
+}
+
+fn with_backlog(count: usize, max_records: usize, rules: FailureRules) -> Play {
+    let limits = BatchLimits { max_records, max_bytes: max_records.max(100), max_wait: DRAIN * 5 };
+    let mut play = Play::new(limits, rules);
     play.assign(ReaderId(0));
     assert!(play.poll(ReaderId(0), 0, &vec![Some(1); count]));
     play
@@ -373,6 +487,7 @@ fn batches_02_generated_events_keep_the_rules_and_each_position_catches_up() {
     for seed in SEEDS {
         let mut play = play_seed(seed, false);
         play.run_calls(|_| BatchOutcome::Finished);
+        assert_eq!(play.state(), ProcessorState::Working, "seed {seed}");
         for partition in play.partitions.values().filter(|partition| partition.polled_until > 0) {
             assert!(partition.unfinished.is_empty(), "seed {seed}");
             assert_eq!(partition.stored, Some(partition.polled_until), "seed {seed}");
@@ -432,12 +547,171 @@ fn batches_03_revocation_flushes_without_waiting_and_commits() {
 }
 
 #[test]
-fn batches_05_outage_repeats_the_batch_at_the_rate_of_the_breaker() {
+fn batches_05_outage_halves_the_batch_and_keeps_the_rate_of_the_breaker() {
     let mut play = with_records(4, true);
     let mut outcomes = std::iter::repeat_with(|| failed(FailureOrigin::Dependency)).take(30);
     let calls = play.run_calls(|_| outcomes.next().unwrap_or(BatchOutcome::Finished));
-    assert_eq!(calls, vec![vec![0, 1, 2, 3]; 31]);
+    let during_outage = [vec![vec![0, 1, 2, 3]; 3], vec![vec![0, 1]], vec![vec![0]; 26]].concat();
+    assert_eq!(calls, [during_outage, vec![vec![0], vec![1, 2], vec![3]]].concat());
     assert_eq!(play.now, Instant::ORIGIN + PAUSE * 19 + Duration::from_millis(250) * 11);
+}
+
+#[test]
+fn batches_05_halving_does_not_reset_the_backoff() {
+    let backoff = ExponentialBackoff::new(PAUSE, Duration::from_secs(10));
+    let mut play = with_backlog(1_000, 1_000, FailureRules { backoff, ..rules(true) });
+    for failures in 0..6 {
+        play.start_call();
+        play.complete(failed(FailureOrigin::Dependency));
+
+        let pause = play.batcher.next_call_at() - play.now;
+        assert!(pause >= PAUSE * (1 << failures) * 4 / 5, "{pause:?} after {failures} failures");
+        play.now += pause;
+    }
+}
+
+#[test]
+fn batches_05_calls_have_their_full_size_soon_after_an_outage() {
+    let mut play = with_backlog(20_000, 5_000, rules(true));
+    let mut outcomes = std::iter::repeat_with(|| failed(FailureOrigin::Dependency)).take(40);
+    let calls = play.run_calls(|_| outcomes.next().unwrap_or(BatchOutcome::Finished));
+
+    let sizes = Vec::from_iter(calls[40..].iter().map(Vec::len));
+    let doubling = (0..12).map(|exponent| 1 << exponent);
+    assert_eq!(sizes, Vec::from_iter(doubling.chain([905, 4_096, 904, 5_000, 5_000])));
+}
+
+/// The dependency refuses each call above a size, as a database with a `statement_timeout` does.
+#[test]
+fn batches_05_backlog_is_stored_if_large_calls_always_fail() {
+    let mut rng = SmallRng::seed_from_u64(1);
+    for _ in 0..20 {
+        let largest = rng.random_range(20..500);
+        let mut play = with_backlog(20_000, 500, rules(true));
+        let calls = play.run_calls(|call| {
+            if call.records().len() > largest {
+                failed(FailureOrigin::Dependency)
+            } else {
+                BatchOutcome::Finished
+            }
+        });
+
+        let counts = play.batcher.counts();
+        assert_eq!((counts.successes, counts.dead_letters), (20_000, 0), "{largest}");
+        let failures = calls.iter().filter(|call| call.len() > largest).count();
+        assert!(failures <= 10 + calls.len() / 16, "{largest}: {failures} of {} calls failed", calls.len());
+        assert!(calls.len() <= 20 + 3 * 20_000 / largest, "{largest}: {} calls", calls.len());
+    }
+}
+
+#[test]
+fn batches_12_named_records_are_cut_out_without_a_search() {
+    const BAD: [i64; 3] = [0, 2_500, 4_999];
+    let mut play = with_backlog(5_000, 5_000, rules(true));
+    let mut stored = Vec::new();
+    let calls =
+        play.run_calls(|call| match call.records().iter().position(|record| BAD.contains(&record.offset)) {
+            Some(_) if call.dead_letter().is_some() => BatchOutcome::Finished,
+            Some(index) => BatchOutcome::BadRecord(index, "no money".into()),
+            None => {
+                stored.push(call.records().len());
+                BatchOutcome::Finished
+            }
+        });
+
+    // Each bad record costs the call that names it, one call alone, and the write of its dead letter.
+    assert_eq!((stored, calls.len()), (vec![2_499, 2_498], 2 + 3 * BAD.len()));
+    assert_eq!(play.batcher.counts().dead_letters, 3);
+}
+
+#[test]
+fn processor_21_batches_wait_at_the_limit_of_dead_letters_and_continue_after_the_repair() {
+    for origin in [FailureOrigin::Record, FailureOrigin::Unknown] {
+        let rules = FailureRules { max_dead_letters_in_a_row: Some(10), ..rules(true) };
+        let mut play = with_backlog(300, 100, rules);
+        let mut failures = 0;
+        play.run_calls(|call| {
+            if call.dead_letter().is_some() || failures == 500 {
+                return BatchOutcome::Finished;
+            }
+            failures += 1;
+            failed(origin)
+        });
+
+        let counts = play.batcher.counts();
+        assert_eq!((counts.successes, counts.dead_letters), (290, 10), "{origin:?}");
+    }
+}
+
+#[test]
+fn processor_25_outage_shows_after_a_second_and_ends_with_its_records() {
+    let mut play = with_records(4, true);
+    play.start_call();
+    play.complete(failed(FailureOrigin::Dependency));
+    assert_eq!(play.state(), ProcessorState::Working);
+
+    play.now += Duration::from_secs(1);
+    play.start_call();
+    play.complete(failed(FailureOrigin::Dependency));
+    let status = play.watch.status(play.now);
+    assert_eq!((status.state, status.since), (ProcessorState::WaitingForDependency, Instant::ORIGIN));
+    assert!(status.reason.ends_with("the call for offsets 0 to 3 of t-0 failed: no money"), "{status:?}");
+
+    play.partitions.get_mut(&ReaderId(0)).unwrap().is_lost = true;
+    play.batcher.handle_event(ReaderEvent::Lost(ReaderId(0)), play.now);
+    play.advance();
+    assert_eq!(play.state(), ProcessorState::Working);
+}
+
+/// Each record needs a second to use up its attempts, so the limit of dead letters would be far away.
+#[test]
+fn processor_25_calls_that_all_fail_show_after_ten_seconds_and_until_they_stop() {
+    let backoff = ExponentialBackoff::new(Duration::from_secs(1), Duration::from_secs(1));
+    let mut play = with_backlog(15, 15, FailureRules { backoff, ..rules(true) });
+    let mut calls = 0;
+    while play.batcher.counts().unfinished > 0 {
+        play.now = play.now.max(play.batcher.next_call_at());
+        play.start_call();
+        let is_dead_letter = play.call.as_ref().is_some_and(|call| call.dead_letter().is_some());
+        play.complete(if is_dead_letter { BatchOutcome::Finished } else { failed(FailureOrigin::Unknown) });
+
+        calls += 1;
+        let is_waiting = play.state() == ProcessorState::WaitingForDependency;
+        assert_eq!(is_waiting, play.now >= Instant::from_millis(10_000), "after {calls} calls");
+    }
+
+    assert_eq!(play.state(), ProcessorState::WaitingForDependency);
+    play.now += Duration::from_mins(1);
+    assert_eq!(play.state(), ProcessorState::Working);
+}
+
+/// Each call hangs until its `handler_timeout`, so the search for a bad record takes a long time.
+#[test]
+fn processor_25_slow_calls_that_all_fail_show_without_a_gap() {
+    for seconds in [12, 100, 900] {
+        let mut play = with_backlog(1_000, 1_000, rules(true));
+        for failures in 0..9 {
+            play.start_call();
+            play.now += Duration::from_secs(seconds);
+            let is_waiting = play.state() == ProcessorState::WaitingForDependency;
+            assert_eq!(is_waiting, failures >= 2, "after {failures} calls of {seconds} s");
+            play.complete(failed(FailureOrigin::Unknown));
+        }
+    }
+}
+
+#[test]
+fn processor_25_rare_records_that_all_become_dead_letters_show() {
+    let mut play = with_backlog(0, 1, rules(true));
+    for offset in 0..3 {
+        play.now += Duration::from_mins(5);
+        assert!(play.poll(ReaderId(0), offset, &[Some(1)]));
+        play.run_calls(|call| match call.dead_letter() {
+            Some(_) => BatchOutcome::Finished,
+            None => failed(FailureOrigin::Record),
+        });
+        assert_eq!(play.state() == ProcessorState::WaitingForDependency, offset > 0);
+    }
 }
 
 #[test]

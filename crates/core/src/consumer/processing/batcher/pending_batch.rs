@@ -51,7 +51,7 @@ pub(super) struct PendingBatch<P: PolledRecords> {
     pub(super) records: Vec<P::Record>,
     /// Describes `records`, in the same order.
     pub(super) parts: Vec<PollPart<P::Position>>,
-    /// The size of the records. Only the batch that is filling needs it, so halving does not update it.
+    /// The size of the records. Only the batch that is filling needs it, so splitting does not update it.
     pub(super) bytes: usize,
     /// When its first record has entered.
     pub(super) opened_at: Instant,
@@ -97,9 +97,8 @@ impl<P: PolledRecords> PendingBatch<P> {
         }
     }
 
-    /// Keeps the first half of at least two records, and returns the second one.
-    pub(super) fn split_in_half(&mut self) -> Self {
-        let middle = self.records.len() / 2;
+    /// Keeps the records before this index and the failures, and returns the other records. Neither piece may be empty.
+    pub(super) fn split_off(&mut self, middle: usize) -> Self {
         let records = self.records.split_off(middle);
         let mut second = Self { records, opened_at: self.opened_at, retry_at: self.retry_at, ..Self::new() };
         let mut start = 0;
@@ -118,6 +117,12 @@ impl<P: PolledRecords> PendingBatch<P> {
             start = end;
         }
         second
+    }
+
+    /// Undoes a [split](Self::split_off).
+    pub(super) fn append(&mut self, mut rest: Self) {
+        self.records.append(&mut rest.records);
+        self.parts.append(&mut rest.parts);
     }
 
     /// Removes the records of a partition. No call may have the batch, unless it has none of these records.
