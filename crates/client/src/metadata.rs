@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-pub use milena_core::cluster::{Cluster, Node, NodeId, PartitionInfo, TopicInfo};
+pub use milena_core::cluster::{Cluster, IntoTopicName, Node, NodeId, PartitionInfo, TopicInfo};
 pub use milena_core::metadata::MetadataView;
 use milena_core::metadata::{AuthenticationWatch, MetadataError, MetadataHandle};
 #[doc(hidden)]

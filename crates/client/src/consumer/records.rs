@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::{fmt, str};
 
 use bytes::Bytes;
-use milena_core::cluster::TopicPartition;
+use milena_core::cluster::{IntoTopicName, TopicPartition};
 use milena_core::consumer::{
     BatchOrigin, DECOMPRESSED_MAX, DecodePosition, FetchedBatches, RecordOrigin, leader_epoch_of,
 };
@@ -102,9 +102,9 @@ pub(crate) struct HandledPosition {
 impl ConsumerRecord {
     /// Creates a record without a timestamp, key, value or headers, for tests of code that handles records. Set the
     /// fields as needed.
-    pub fn new(topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {
+    pub fn new(topic: impl IntoTopicName, partition: i32, offset: i64) -> Self {
         Self {
-            topic: topic.into(),
+            topic: topic.into_topic_name(),
             partition,
             offset,
             leader_epoch: None,

@@ -1,5 +1,6 @@
 //! The clients with embedded brokers and real sockets.
 
+mod arguments;
 mod doctor;
 mod embedded_cluster;
 mod end_to_end;

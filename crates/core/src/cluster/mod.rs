@@ -12,7 +12,7 @@ use std::sync::Arc;
 use milena_protocol::{HostPort, Uuid};
 
 pub(crate) use topic::touch;
-pub use topic::{PartitionInfo, TopicInfo, TopicPartition};
+pub use topic::{IntoTopicName, PartitionInfo, TopicInfo, TopicPartition};
 use topic_map::TopicMap;
 
 use crate::sync::OnceLock;

@@ -1,6 +1,7 @@
 //! A topic and its partitions in one metadata snapshot.
 
 use std::any::Any;
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -166,8 +167,8 @@ pub struct TopicPartition {
 
 impl TopicPartition {
     /// The partition of this topic.
-    pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
-        Self { topic: topic.into(), partition }
+    pub fn new(topic: impl IntoTopicName, partition: i32) -> Self {
+        Self { topic: topic.into_topic_name(), partition }
     }
 }
 
@@ -176,3 +177,37 @@ impl fmt::Display for TopicPartition {
         write!(f, "{}-{}", self.topic, self.partition)
     }
 }
+
+/// A string that can be passed as the name of a topic, such as a `&str`, a `String` or a `&String`.
+///
+/// An `Arc<str>`, such as the topic of a consumed record, is shared. All other strings are copied.
+// `Into<Arc<str>>` would refuse a `&String`, and `AsRef<str>` would copy an `Arc<str>` for each record.
+pub trait IntoTopicName {
+    /// Returns the name as a shared string.
+    fn into_topic_name(self) -> Arc<str>;
+}
+
+impl IntoTopicName for Arc<str> {
+    #[inline]
+    fn into_topic_name(self) -> Arc<str> {
+        self
+    }
+}
+
+impl IntoTopicName for &Arc<str> {
+    #[inline]
+    fn into_topic_name(self) -> Arc<str> {
+        Arc::clone(self)
+    }
+}
+
+macro_rules! copy_into_topic_name {
+    ($($string:ty),*) => {
+        $(impl IntoTopicName for $string {
+            fn into_topic_name(self) -> Arc<str> {
+                Arc::from(&self[..])
+            }
+        })*
+    };
+}
+copy_into_topic_name!(&str, &&str, String, &String, Box<str>, Cow<'_, str>);
