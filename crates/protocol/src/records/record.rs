@@ -55,6 +55,8 @@ pub struct Records {
 }
 
 /// The headers of a record, in order and with duplicates (KIP-82). They are decoded during the iteration.
+///
+/// To build them, collect pairs of a key and a value, [`Header`]s, or the [`RecordHeader`]s of another record.
 #[derive(Clone, Default)]
 pub struct Headers {
     /// The encoded headers. They were checked before, so decoding them cannot fail.
@@ -269,6 +271,17 @@ fn read_header(cursor: &mut Cursor<'_>) -> Result<(Span, Option<Span>), RecordsE
 }
 
 impl Headers {
+    /// `push` must append exactly one header to the buffer.
+    fn encode<H>(headers: impl IntoIterator<Item = H>, push: impl Fn(&mut Vec<u8>, H)) -> Self {
+        let mut buffer = Vec::new();
+        let mut count = 0;
+        for header in headers {
+            push(&mut buffer, header);
+            count += 1;
+        }
+        Self { bytes: buffer.into(), count }
+    }
+
     /// The number of headers, including duplicates.
     pub fn len(&self) -> usize {
         self.count
@@ -341,6 +354,28 @@ impl<'a> IntoIterator for &'a Headers {
 
     fn into_iter(self) -> HeaderIter<'a> {
         self.iter()
+    }
+}
+
+impl<'a> FromIterator<Header<'a>> for Headers {
+    fn from_iter<I: IntoIterator<Item = Header<'a>>>(headers: I) -> Self {
+        Self::encode(headers, |buffer, header| push_header(buffer, header.key.as_bytes(), header.value))
+    }
+}
+
+impl FromIterator<RecordHeader> for Headers {
+    fn from_iter<I: IntoIterator<Item = RecordHeader>>(headers: I) -> Self {
+        Self::encode(headers, |buffer, header| {
+            push_header(buffer, header.key.as_bytes(), header.value.as_deref());
+        })
+    }
+}
+
+impl<K: AsRef<str>, V: AsRef<[u8]>> FromIterator<(K, V)> for Headers {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(headers: I) -> Self {
+        Self::encode(headers, |buffer, (key, value)| {
+            push_header(buffer, key.as_ref().as_bytes(), Some(value.as_ref()));
+        })
     }
 }
 
@@ -424,11 +459,16 @@ impl<'a> Header<'a> {
 #[inline]
 pub(super) fn push_headers(buffer: &mut Vec<u8>, headers: &[Header<'_>]) {
     for header in headers {
-        varint::push(buffer, header.key.len() as i64);
-        buffer.extend_from_slice(header.key.as_bytes());
-        varint::push(buffer, length_of(header.value));
-        buffer.extend_from_slice(header.value.unwrap_or_default());
+        push_header(buffer, header.key.as_bytes(), header.value);
     }
+}
+
+#[inline]
+fn push_header(buffer: &mut Vec<u8>, key: &[u8], value: Option<&[u8]>) {
+    varint::push(buffer, key.len() as i64);
+    buffer.extend_from_slice(key);
+    varint::push(buffer, length_of(value));
+    buffer.extend_from_slice(value.unwrap_or_default());
 }
 
 #[inline]
