@@ -212,15 +212,24 @@ impl Producer {
     /// # Errors
     /// A record was not queued, and the later ones were not tried. The records before it are queued, and will be sent:
     /// [`Deliveries::take_from`] returns their deliveries, and [`Error::maybe_written`] is true if there are any.
-    pub async fn send_all<'a>(&self, records: impl IntoIterator<Item = Record<'a>>) -> Result<Deliveries> {
-        let mut deliveries = Deliveries::new();
-        for record in records {
-            match self.send(record).await {
-                Ok(delivery) => deliveries.push(delivery),
-                Err(error) => return Err(deliveries.into_error(error)),
+    // As an `async fn`, this would leave it to the caller to prove that the iterator is `Send`. Under `tokio::spawn`, the compiler cannot
+    // prove that for a closure that returns a borrowed record, and reports "implementation of `FnOnce` is not general enough". Collecting
+    // the records would avoid that too, but would read the whole iterator without backpressure.
+    pub fn send_all<'a>(
+        &self,
+        records: impl IntoIterator<Item = Record<'a>, IntoIter: Send>,
+    ) -> impl Future<Output = Result<Deliveries>> + Send {
+        let records = records.into_iter();
+        async move {
+            let mut deliveries = Deliveries::new();
+            for record in records {
+                match self.send(record).await {
+                    Ok(delivery) => deliveries.push(delivery),
+                    Err(error) => return Err(deliveries.into_error(error)),
+                }
             }
+            Ok(deliveries)
         }
-        Ok(deliveries)
     }
 
     /// Returns the partitions of a topic, sorted by id. If auto.create.topics.enable is set on the brokers, this can create the

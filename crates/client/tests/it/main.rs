@@ -6,6 +6,7 @@ mod embedded_cluster;
 mod end_to_end;
 mod groups;
 mod secured;
+mod spawning;
 mod unhealthy_brokers;
 mod without_a_runtime;
 
