@@ -8,4 +8,5 @@ mod hostile;
 mod meaning;
 mod serializers;
 mod server;
+mod spawning;
 mod support;
