@@ -194,6 +194,8 @@ impl From<crate::Consumer> for Consumer {
 
 impl ConsumerBuilder<Consumer> {
     /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
+    ///
+    /// If the settings so far contain a different `group.id`, `build` fails.
     pub fn group(self, id: impl AsRef<str>) -> GroupConsumerBuilder<GroupConsumer> {
         self.into_group(id.as_ref())
     }

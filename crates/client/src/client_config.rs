@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use milena_core::admin::AdminConfig;
-use milena_core::config::{self, ConfigError, ProducerConfig};
+use milena_core::catalog::CatalogEntry;
+use milena_core::config::{self, ClientScope, ConfigError, ProducerConfig};
 use milena_core::consumer::ConsumerConfig;
 use milena_core::consumer::group::GroupConfig;
 use milena_core::consumer::share::ShareConfig;
 use milena_security::Secret;
 
-use crate::error::{Advice, Error, Result};
+use crate::error::{Advice, Error, ErrorKind, Result};
 use crate::properties::ConfigProviders;
 use crate::security::{Sasl, SecuritySettings, Tls};
 use crate::transport::{ChannelBuilder, TcpConnector};
@@ -127,7 +128,40 @@ impl<C> Settings<C> {
     }
 }
 
+/// The settings of a group that a consumer's builder has received before it knows which kind of group the consumer joins, if any.
+#[derive(Debug, Default)]
+pub(crate) struct DeferredGroupSettings(Vec<(String, Secret)>);
+
+impl DeferredGroupSettings {
+    /// Keeps the setting if only members of consumer groups or share groups have it. Returns whether it has kept it.
+    pub(crate) fn try_defer(&mut self, key: &str, value: &str) -> bool {
+        let Some(entry) = CatalogEntry::find(key) else { return false };
+        let needs_group =
+            entry.clients.iter().all(|client| matches!(client, ClientScope::Group | ClientScope::Share));
+        if needs_group {
+            self.0.push((key.to_owned(), Secret::new(value.to_owned())));
+        }
+        needs_group
+    }
+
+    /// Sets the kept settings in their order. A kind of consumer that does not have one of them reports its usual error.
+    pub(crate) fn apply_to<C: SetByName>(self, settings: &mut Settings<C>) {
+        for (key, value) in self.0 {
+            settings.set(&key, value.expose());
+        }
+    }
+}
+
 impl<C: SetByName> Settings<C> {
+    /// Makes `finish` fail because the setting `group.id` and the argument of `group` or `share_group` differ.
+    ///
+    /// Neither may silently win. An operator who sets `group.id` to try a second instance beside the production one would otherwise have
+    /// it join the production group, where it takes records away from the real service.
+    pub(crate) fn refuse_second_group_id(&mut self) {
+        let text = "`group.id` differs from the group that the program has chosen: remove the setting";
+        self.error.get_or_insert(Error::new(ErrorKind::Config, text));
+    }
+
     pub(crate) fn set(&mut self, key: &str, value: &str) {
         if self.error.is_none() {
             self.error = self.try_set(key, value).err();
@@ -223,7 +257,7 @@ mod tests {
         assert_eq!(consumer("acks", "all"), "`acks` is a setting of producers");
         assert_eq!(
             consumer("group.id", "g"),
-            "`group.id` is a setting of consumers in a group and share consumers. Set it after `.group(id)`, or use \
+            "`group.id` is a setting of consumers in a group and share consumers. Set it on a consumer with `.group(id)`, or use \
              `GroupConsumer::from_properties`."
         );
         let producer = Producer::builder("a:1").set("auto.offset.reset", "earliest").build();

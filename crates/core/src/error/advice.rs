@@ -36,8 +36,10 @@ impl Advice {
     /// Returns the advice as a sentence for a Rust programmer.
     pub(crate) fn for_programmer(self) -> &'static str {
         match self {
-            Self::JoinGroup => "Set it after `.group(id)`, or use `GroupConsumer::from_properties`.",
-            Self::JoinShareGroup => "Set it after `.share_group(id)`.",
+            Self::JoinGroup => {
+                "Set it on a consumer with `.group(id)`, or use `GroupConsumer::from_properties`."
+            }
+            Self::JoinShareGroup => "Set it on a consumer with `.share_group(id)`.",
             Self::UseTransactions => "Use `transactional`, or `TransactionalProducer::from_properties`.",
             Self::Seek => "Or seek to the offset at which to continue.",
             Self::KeepLocks => "Or use `keep_locked`.",

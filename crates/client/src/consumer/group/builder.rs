@@ -27,7 +27,7 @@ use crate::error::Result;
 /// let mut consumer = Consumer::builder("localhost:9092")
 ///     .group("billing")
 ///     .auto_offset_reset(OffsetReset::Earliest) // otherwise a new group reads only new records
-///     .set("group.protocol", "consumer") // the settings of the group come after `group`
+///     .set("group.protocol", "consumer")
 ///     .build()?;
 /// consumer.subscribe(["orders"])?;
 /// # Ok(())
@@ -41,6 +41,9 @@ pub struct GroupConsumerBuilder<C = GroupConsumer> {
 
 impl ConsumerBuilder {
     /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
+    ///
+    /// If the settings so far contain a different `group.id`, `build` fails. To take the group from the settings, use
+    /// [`GroupConsumer::from_properties`].
     pub fn group(self, id: impl AsRef<str>) -> GroupConsumerBuilder {
         self.into_group(id.as_ref())
     }
@@ -49,7 +52,12 @@ impl ConsumerBuilder {
 impl<C> ConsumerBuilder<C> {
     pub(crate) fn into_group<G: From<GroupConsumer>>(self, id: &str) -> GroupConsumerBuilder<G> {
         let of_group = |consumer| GroupConfig { group_id: id.to_owned(), consumer, ..Default::default() };
-        GroupConsumerBuilder::new(self.settings.map(of_group))
+        let mut settings = self.settings.map(of_group);
+        self.group_settings.apply_to(&mut settings);
+        if settings.config.group_id != id {
+            settings.refuse_second_group_id();
+        }
+        GroupConsumerBuilder::new(settings)
     }
 }
 

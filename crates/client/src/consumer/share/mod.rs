@@ -254,10 +254,17 @@ pub struct ShareConsumerBuilder {
 
 impl ConsumerBuilder {
     /// Makes the consumer a member of this share group (group.id). It then reads topics as a queue.
+    ///
+    /// If the settings so far contain a different `group.id`, `build` fails.
     pub fn share_group(self, id: impl AsRef<str>) -> ShareConsumerBuilder {
-        let of_group =
-            |consumer| ShareConfig { group_id: id.as_ref().to_owned(), consumer, ..Default::default() };
-        ShareConsumerBuilder { settings: self.settings.map(of_group) }
+        let id = id.as_ref();
+        let of_group = |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+        let mut settings = self.settings.map(of_group);
+        self.group_settings.apply_to(&mut settings);
+        if settings.config.group_id != id {
+            settings.refuse_second_group_id();
+        }
+        ShareConsumerBuilder { settings }
     }
 }
 

@@ -20,7 +20,7 @@ use milena_metrics::Metrics;
 pub use stream::ConsumerStream;
 pub(crate) use stream::StreamedRecords;
 
-use crate::client_config::{ClientConfig, Settings};
+use crate::client_config::{ClientConfig, DeferredGroupSettings, Settings};
 use crate::clock::Clock;
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::driver::{self, DriverHandle};
@@ -65,6 +65,9 @@ impl Consumer {
 
     /// Returns a builder with settings by their Kafka names, such as those of a [properties
     /// file](crate::properties::read).
+    ///
+    /// They may include the settings of a group, if you then call [`group`](ConsumerBuilder::group) or
+    /// [`share_group`](ConsumerBuilder::share_group).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> ConsumerBuilder {
@@ -299,19 +302,24 @@ pub(crate) fn check_start(partition: &TopicPartition, start: StartAt, has_group:
 #[derive(Debug)]
 pub struct ConsumerBuilder<C = Consumer> {
     pub(crate) settings: Settings<ConsumerConfig>,
+    pub(crate) group_settings: DeferredGroupSettings,
     consumer: PhantomData<fn() -> C>,
 }
 
 impl<C: From<Consumer>> ConsumerBuilder<C> {
     pub(crate) fn new(cluster: ClientConfig) -> Self {
         let settings = cluster.into_settings(|client| ConsumerConfig { client, ..Default::default() });
-        Self { settings, consumer: PhantomData }
+        Self { settings, group_settings: DeferredGroupSettings::default(), consumer: PhantomData }
     }
 
     /// Sets a setting by its Kafka name, such as `fetch.min.bytes`. [`build`](Self::build) returns the first error.
+    ///
+    /// A setting of a group, such as `session.timeout.ms`, is an error only if the consumer is built without a group.
     #[must_use]
     pub fn set(mut self, key: &str, value: &str) -> Self {
-        self.settings.set(key, value);
+        if !self.group_settings.try_defer(key, value) {
+            self.settings.set(key, value);
+        }
         self
     }
 
@@ -339,8 +347,9 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
     /// Starts the consumer, without partitions. It connects later.
     ///
     /// # Errors
-    /// A setting is invalid, the bootstrap list is empty, or the system cannot start a thread.
-    pub fn build(self) -> Result<C> {
+    /// A setting is invalid or needs a group, the bootstrap list is empty, or the system cannot start a thread.
+    pub fn build(mut self) -> Result<C> {
+        self.group_settings.apply_to(&mut self.settings);
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
         let clock = Arc::new(Clock::new());

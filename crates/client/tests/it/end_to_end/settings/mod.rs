@@ -2,7 +2,7 @@
 
 use milena::producer::Acks;
 use milena::properties::ConfigProviders;
-use milena::{Admin, Consumer, GroupConsumer, Producer, ShareConsumer};
+use milena::{Admin, Consumer, GroupConsumer, Producer, ShareConsumer, blocking};
 use milena_broker::EmbeddedCluster;
 use milena_core::catalog::{CatalogEntry, Support, is_security_setting};
 use milena_core::config::ClientScope;
@@ -131,6 +131,53 @@ async fn settings_10_consumer_creates_a_topic_only_if_allowed() -> super::TestRe
     cluster.wait("the new topic", |cluster| cluster.leader("wanted", 0).is_some()).await?;
     assert_eq!(cluster.leader("misspelled", 0), None);
     Ok(())
+}
+
+#[test]
+fn settings_12_group_settings_are_accepted_before_the_group() {
+    let properties = [("bootstrap.servers", "a:1"), ("max.poll.interval.ms", "77000")];
+    let has_interval = |builder: &dyn std::fmt::Debug| format!("{builder:?}").contains("77s");
+
+    let member = Consumer::from_properties(properties).set("session.timeout.ms", "6000").group("g");
+    assert!(has_interval(&member));
+    member.build().expect("a member of a consumer group");
+
+    let member = blocking::Consumer::builder("a:1").set("max.poll.interval.ms", "77000").group("g");
+    assert!(has_interval(&member));
+    member.build().expect("a blocking member");
+
+    let member =
+        Consumer::from_properties(properties).set("share.acquire.mode", "record_limit").share_group("g");
+    assert!(has_interval(&member));
+    member.build().expect("a member of a share group");
+}
+
+#[test]
+fn settings_12_group_settings_are_checked_by_the_consumer_that_is_built() {
+    let with = |value| Consumer::builder("a:1").set("session.timeout.ms", value);
+    for (error, expected) in [
+        (with("6000").build().err(), "`session.timeout.ms` is a setting of consumers in a group"),
+        (with("?").group("g").build().err(), "`session.timeout.ms=?`"),
+        (
+            with("6000").share_group("g").build().err(),
+            "`session.timeout.ms` is not a setting of share consumers",
+        ),
+    ] {
+        let error = error.expect(expected).to_string();
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn settings_12_group_id_in_the_settings_must_match_the_group() {
+    let builder = || Consumer::from_properties([("bootstrap.servers", "a:1"), ("group.id", "g")]);
+    builder().group("g").build().expect("the same group");
+    builder().share_group("g").build().expect("the same share group");
+
+    for error in [builder().group("other").build().err(), builder().share_group("other").build().err()] {
+        let error = error.expect("two different groups").to_string();
+        assert!(error.starts_with("`group.id` differs from the group"), "{error}");
+    }
 }
 
 #[test]
