@@ -46,7 +46,7 @@ impl Advice {
             Self::Serialize => "For other types, use `Producer::typed`.",
             Self::Deserialize => "Parse other types in the program.",
             Self::EnableLog => "The client logs with `tracing`: use a filter such as `milena=debug`.",
-            Self::DetectEnd => "Check whether `control().lag(partition)` is 0.",
+            Self::DetectEnd => "Compare `control().position(partition)` with the end from `offsets_for`.",
             Self::UseOwnToken => "Use `Token::unsecured_for_tests`.",
             Self::Api(sentence) => sentence,
         }
