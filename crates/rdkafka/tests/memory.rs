@@ -267,6 +267,30 @@ fn consumer_95_paused_partitions_hold_no_decompressed_batch() {
     check_paused_batches(&[ConsumerKind::Plain, ConsumerKind::Group, ConsumerKind::Stream]);
 }
 
+/// A batch handler keeps records in this way, and its limit counts only their keys, values and headers.
+#[test]
+fn consumer_94_kept_records_of_small_batches_hold_no_large_buffers() {
+    const BATCHES: usize = 100;
+    let value: String = (0..100).map(|number| format!("item-{:04};", number * 7_919 % 10_000)).collect();
+
+    for compression in ["none", "gzip", "snappy", "lz4", "zstd"] {
+        let fixture = Fixture::new(compression);
+        for _ in 0..BATCHES {
+            drop(wait(fixture.producer.send(Record::to("t").partition(0).value(&value))).unwrap());
+            wait(fixture.producer.flush()).unwrap();
+        }
+
+        let mut consumer = Consumer::builder(fixture.broker.bootstrap()).build().unwrap();
+        consumer.assign([(partition(0), StartAt::Offset(0))]).unwrap();
+        let mut kept = Vec::new();
+        assert_bounded(compression, || {
+            while kept.len() < BATCHES {
+                kept.extend(wait(consumer.poll()).unwrap().unwrap().iter().map(Result::unwrap));
+            }
+        });
+    }
+}
+
 #[test]
 fn rdkafka_66_unread_queue_holds_only_its_records() {
     let fixture = Fixture::new("none");

@@ -91,7 +91,7 @@ impl RecordBatch {
             codec => {
                 let mut out = Vec::new();
                 compression::decompress(codec, &body, limit_inflated, &mut out)?;
-                Ok(Bytes::from(out))
+                Ok(compression::into_shared(out))
             }
         }
     }

@@ -125,7 +125,7 @@ impl LegacyRecordBatch {
         }
         let by_broker = attributes.timestamp_type() == TimestampType::LogAppendTime;
         let log_append_time = by_broker.then_some(timestamp);
-        Ok(LegacyRecords { rest: inflated.into(), base_offset, log_append_time })
+        Ok(LegacyRecords { rest: compression::into_shared(inflated), base_offset, log_append_time })
     }
 }
 

@@ -3,11 +3,14 @@
 
 use bytes::Bytes;
 use milena_protocol::records::{
-    AnyRecordBatches, BatchBuilder, Compression, ControlType, EndTransactionMarker, Header, NO_SEQUENCE,
-    Record, RecordBatch, RecordBatches, Seal, TimestampType, batch_size_upper_bound, compression,
-    increment_sequence,
+    AnyRecordBatch, AnyRecordBatches, BatchBuilder, Compression, ControlType, EndTransactionMarker, Header,
+    NO_SEQUENCE, Record, RecordBatch, RecordBatches, Seal, TimestampType, batch_size_upper_bound,
+    compression, increment_sequence,
 };
 
+use crate::support::allocated;
+
+const LIBRDKAFKA: &str = include_str!("../golden_records/librdkafka.txt");
 const GOLDEN: &str = include_str!("../golden_records/golden.txt");
 const EXPECTED: &str = include_str!("../golden_records/expected.txt");
 const LEGACY: &str = include_str!("../golden_records/legacy.txt");
@@ -44,6 +47,54 @@ fn messages_of_old_formats_are_decoded_like_in_java() {
     }
     let found: Vec<&str> = found.iter().map(|(_, line)| line.as_str()).collect();
     assert_eq!(found, LEGACY_EXPECTED.lines().collect::<Vec<_>>());
+}
+
+#[test]
+fn consumer_94_records_of_java_and_librdkafka_hold_at_most_twice_their_size() {
+    for line in [GOLDEN, LEGACY, LIBRDKAFKA].into_iter().flat_map(str::lines) {
+        let (name, hex) = line.split_once(' ').unwrap();
+        for batch in AnyRecordBatches::new(unhex(hex).into()) {
+            assert_memory_is_proportional(name, &batch.unwrap());
+        }
+    }
+}
+
+/// The sizes lie around the blocks of snappy and lz4, and the values compress very differently.
+#[test]
+fn consumer_94_records_of_each_codec_hold_at_most_twice_their_size() {
+    for codec in Compression::ALL {
+        for size in [0, 1, 300, 1_000, 20_000, 32 << 10, 64 << 10, 140_000] {
+            for period in [1, 400, u32::MAX] {
+                let noise =
+                    |index: u32| ((index % period).wrapping_pow(3).wrapping_mul(0x9E37_79B9) >> 24) as u8;
+                let value: Vec<u8> = (0..size).map(noise).collect();
+                let mut builder = BatchBuilder::new(Vec::new());
+                builder.append(0, None, Some(&value), &[]);
+                let sealed = builder.compress(codec, None, Vec::new()).unwrap().seal(Seal::default());
+
+                let batch = AnyRecordBatch::parse(&mut sealed.into()).unwrap();
+                assert_memory_is_proportional(&format!("{codec:?}, {size} bytes, period {period}"), &batch);
+            }
+        }
+    }
+}
+
+#[track_caller]
+fn assert_memory_is_proportional(name: &str, batch: &AnyRecordBatch) {
+    /// More than the lengths, offset and timestamp of a record need in any format.
+    const RECORD_OVERHEAD: usize = 40;
+
+    // This first pass also lets the codec allocate the tables that it keeps for the thread.
+    let mut size = RECORD_OVERHEAD;
+    for record in batch.records(LIMIT).unwrap().map(Result::unwrap) {
+        size += record.key.map_or(0, |key| key.len()) + record.value.map_or(0, |value| value.len());
+        size += record.headers.encoded_len() + RECORD_OVERHEAD;
+    }
+
+    let before = allocated();
+    let _records = batch.records(LIMIT).unwrap();
+    let held = allocated() - before;
+    assert!(held <= 2 * size.cast_signed(), "{name}: {size} bytes of records hold {held} bytes");
 }
 
 #[test]

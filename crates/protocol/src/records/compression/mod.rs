@@ -11,6 +11,8 @@
 
 use std::str::FromStr;
 
+use bytes::Bytes;
+
 use super::RecordsError;
 pub use super::codec::Compression;
 
@@ -111,6 +113,20 @@ pub fn decompress(
         Compression::Snappy => snappy::decompress(input, limit, out),
         Compression::Lz4 => lz4::decompress(input, lz4::HeaderChecksum::Checked, limit, out),
         Compression::Zstd => zstd::decompress(input, limit, out),
+    }
+}
+
+/// Turns decompressed data into the bytes that its records share. These hold at most twice their size in memory.
+///
+/// A codec that does not know the size of its output reserves room for the worst case, which is a block of 64 KiB with lz4. A record keeps
+/// the whole buffer alive, but the limits of a consumer count only the record. So 5,000 batches of 1 kB would hold over 300 MiB (behaviour
+/// consumer_94). A buffer that has merely grown by doubling is not copied, so large batches cost nothing here.
+pub(super) fn into_shared(decompressed: Vec<u8>) -> Bytes {
+    if decompressed.capacity() > decompressed.len().saturating_mul(2) {
+        // Unlike `shrink_to_fit`, a copy frees the large buffer in one piece with every allocator, so the next batch can reuse it.
+        Bytes::copy_from_slice(&decompressed)
+    } else {
+        Bytes::from(decompressed)
     }
 }
 
