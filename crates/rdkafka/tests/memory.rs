@@ -291,6 +291,39 @@ fn consumer_94_kept_records_of_small_batches_hold_no_large_buffers() {
     }
 }
 
+/// Each response has a large aborted record in partition 0, and a small committed record in partitions 0 and 1.
+#[test]
+fn consumer_94_kept_records_hold_no_aborted_records() {
+    let fixture = Fixture::new("none");
+    let aborter = Producer::builder(fixture.broker.bootstrap()).transactional("aborter");
+    let mut aborter = wait(aborter.build()).unwrap();
+    wait(async {
+        let mut transaction = aborter.begin().await?;
+        transaction.send_with_delivery(Record::to("t").partition(0).value(&vec![0; LARGE])).await?.await?;
+        transaction.abort().await
+    })
+    .unwrap();
+    fixture.write(0, &[5]);
+    fixture.write(1, &[8_000]);
+
+    let consumer = fixture.builder(("isolation.level", "read_committed")).set("fetch.max.wait.ms", "5");
+    let mut consumer = consumer.build().unwrap();
+    for kept_partition in [1, 0] {
+        let mut kept = Vec::new();
+        assert_bounded(&format!("partition {kept_partition}"), || {
+            for _ in 0..40 {
+                consumer.assign([]).unwrap();
+                consumer.assign(starts().take(2)).unwrap();
+                let mut records = Vec::new();
+                while records.len() < 2 {
+                    records.extend(wait(consumer.poll()).unwrap().unwrap().iter().map(Result::unwrap));
+                }
+                kept.extend(records.into_iter().filter(|record| record.partition == kept_partition));
+            }
+        });
+    }
+}
+
 #[test]
 fn rdkafka_66_unread_queue_holds_only_its_records() {
     let fixture = Fixture::new("none");

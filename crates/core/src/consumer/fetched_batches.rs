@@ -4,12 +4,16 @@
 //! count only the slices, so a few small ones could hold far more memory than allowed. Small slices are therefore copied immediately, and
 //! the [`ResponseCompactor`] copies large ones once most of their response has been read. A consumer that keeps up never copies the large
 //! ones (behaviour consumer_94).
+//!
+//! No limit counts the records of aborted transactions once they are skipped, so the records that the application gets must not keep them
+//! alive either. [`FetchedBatches::verify`] copies the batches that could.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use milena_protocol::Uuid;
+use milena_protocol::messages::FetchResponse;
 use milena_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use milena_protocol::records::{
     AnyRecordBatch, AnyRecordBatches, AnyRecords, ControlType, RecordBatch, RecordsError,
@@ -125,9 +129,18 @@ impl FetchedBatches {
 
     /// Copies the batches, so that they no longer keep their response in memory.
     pub(super) fn leave_response(&mut self) {
-        if self.response.take().is_none() || self.batches.is_empty() {
+        if self.response.is_some() {
+            self.copy_batches();
+        }
+    }
+
+    /// Moves the batches into one new buffer of exactly their size.
+    fn copy_batches(&mut self) {
+        self.response = None;
+        if self.batches.is_empty() {
             return;
         }
+
         let mut copy = Vec::with_capacity(self.batches.iter().map(|batch| batch.bytes().len()).sum());
         self.batches.iter().for_each(|batch| copy.extend_from_slice(batch.bytes()));
         // The same bytes were parsed before, so this cannot fail.
@@ -300,6 +313,12 @@ impl FetchedBatches {
     /// # Errors
     /// The error of the first damaged batch. The batches before it stay, and [`next_offset`](Self::next_offset) is the offset after them.
     pub(super) fn verify(&mut self, check_crcs: bool) -> Result<(), Error> {
+        // The batches share their memory either with the whole response, or with the other batches of this partition.
+        let is_beside_aborted_records = match self.response {
+            Some(response) => response.has_aborted_transactions,
+            None => !self.aborted.is_empty(),
+        };
+
         let mut aborted = std::mem::take(&mut self.aborted).into_iter().peekable();
         let mut ongoing = BTreeSet::new();
         let (mut offset, mut epoch) = (self.from, self.epochs.0);
@@ -320,6 +339,13 @@ impl FetchedBatches {
             }
             is_visible(batch, &mut ongoing)
         });
+
+        // Suppose that each response has 1 MB of aborted records and one committed record. A batch handler that collects 1,000 of these
+        // would hold 1 GB. Few responses have aborted transactions, so the copy costs little.
+        if is_beside_aborted_records {
+            self.copy_batches();
+        }
+
         let Some(source) = damage else { return Ok(()) };
         (self.next_offset, self.epochs.1) = (offset, epoch);
         Err(Error::of_records(&self.partition, offset, &source))
@@ -426,6 +452,16 @@ pub(super) struct SharedResponse {
     pub(super) number: u64,
     pub(super) node: NodeId,
     pub(super) size: usize,
+    /// Whether any of its partitions has records that isolation.level=read_committed skips.
+    pub(super) has_aborted_transactions: bool,
+}
+
+impl SharedResponse {
+    pub(super) fn new(number: u64, node: NodeId, size: usize, response: &FetchResponse) -> Self {
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let mut aborted = partitions.flat_map(|partition| partition.aborted_transactions.iter().flatten());
+        Self { number, node, size, has_aborted_transactions: aborted.next().is_some() }
+    }
 }
 
 /// A search for sparse responses visits all partitions. To amortize that cost, it runs only after this many bytes per partition have been

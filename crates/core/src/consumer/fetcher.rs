@@ -521,7 +521,7 @@ impl RequestManager<ConsumerState> for Fetcher {
                     node.streak.end();
                     self.responses += 1;
                     let size = completion.result.as_ref().map_or(0, |response| response.body.len());
-                    let shared = SharedResponse { number: self.responses, node: id, size };
+                    let shared = SharedResponse::new(self.responses, id, size, &response);
                     return self.handle_response(shared, response, took, turn);
                 }
                 Err(code) => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::task::{Context, Poll};
 
 use milena_protocol::Uuid;
+use milena_protocol::messages::FetchResponse;
 use milena_protocol::messages::fetch_response::PartitionData;
 
 use super::*;
@@ -174,7 +175,7 @@ fn consumer_94_responses_are_not_copied_at_full_speed() {
         for (name, wanted) in &changes {
             let mut fetched = read(name.partition, from, (from..from + 100).flat_map(batch_at).collect());
             addresses.push_back(fetched.batches[0].bytes().as_ptr());
-            fetched.set_response(SharedResponse { number, node: 1, size: 4 * fetched.size });
+            fetched.set_response(SharedResponse::new(number, 1, 4 * fetched.size, &FetchResponse::default()));
             buffer.push(wanted.expect("assigned").id, 1, fetched);
         }
         while addresses.len() > 5 {
