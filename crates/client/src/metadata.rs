@@ -62,7 +62,8 @@ impl MetadataWatch {
         self.handle.take_refreshes()
     }
 
-    /// Waits until TLS or the login fails at all brokers, and returns the error. Dropping the future has no effect.
+    /// Waits until TLS or the login fails at all brokers, and returns the error. If the client has logged in before, its logins must
+    /// fail for two minutes. Dropping the future has no effect.
     pub async fn authentication_failed(&self) -> Error {
         if self.clock.process.is_forked() {
             return fork_error(false);

@@ -67,3 +67,11 @@ pub struct AuthenticationFailure {
     /// The broker's address and the reason.
     pub text: Arc<str>,
 }
+
+/// A refused login of a client that has logged in before, and that has no working connection now.
+#[derive(Debug)]
+pub(crate) struct LoginRefusal {
+    pub(crate) failure: AuthenticationFailure,
+    /// Whether logins have failed for so long that the waiting callers must get the error.
+    pub(crate) is_overdue: bool,
+}

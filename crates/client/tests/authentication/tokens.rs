@@ -1,10 +1,11 @@
 //! OAUTHBEARER with each source of tokens.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use milena::security::{AwsCredentials, Sasl, Token};
-use milena::{ClientConfig, ErrorKind, Producer};
+use milena::{ClientConfig, ErrorKind, Producer, Record};
 use milena_security::login::BearerToken;
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -184,4 +185,38 @@ async fn security_25_unsecured_token_needs_both_sides_to_agree() {
     let of_java = by_settings(&accepting)
         .set("sasl.jaas.config", "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=ada;");
     assert_error(&of_java.check().await.unwrap_err(), ErrorKind::Config, "Token::unsecured_for_tests");
+}
+
+#[tokio::test]
+async fn security_69_no_record_fails_while_the_token_provider_is_down() {
+    static IS_DOWN: AtomicBool = AtomicBool::new(false);
+    let broker = accepting_broker().await;
+    let sasl = Sasl::oauthbearer(async || {
+        if IS_DOWN.load(Ordering::Relaxed) {
+            return Err("HTTP 404".into());
+        }
+        Ok(Token::unsecured_for_tests("ada", Duration::from_secs(3)))
+    });
+    let config = broker.at("SASL_PLAINTEXT").sasl(sasl).set("sasl.login.retry.backoff.max.ms", "100");
+    let producer = Producer::builder(config).build().unwrap();
+    send_until_accepted(&producer).await;
+
+    // The session ends with its token, and the records after that need a new login.
+    IS_DOWN.store(true, Ordering::Relaxed);
+    let failed_logins = || producer.metrics().get("failed-authentication-total").unwrap_or(0.0);
+    let earlier_failures = failed_logins();
+    let mut deliveries = Vec::new();
+    let mut pace = tokio::time::interval(Duration::from_millis(20));
+    let produce = async {
+        while failed_logins() < earlier_failures + 3.0 {
+            deliveries.push(producer.send(Record::to("t").partition(0).value("v")).await.unwrap());
+            pace.tick().await;
+        }
+    };
+    tokio::time::timeout(LIMIT, produce).await.unwrap();
+
+    IS_DOWN.store(false, Ordering::Relaxed);
+    for delivery in deliveries {
+        assert!(delivery.await.is_ok());
+    }
 }

@@ -314,7 +314,8 @@ impl AdminApiDriver {
                     None => self.results[id.0] = Some(Ok(value)),
                 },
                 Some(Err(ItemError::Request(RequestFailure::DeadlinePassed { cause, .. }))) => {
-                    self.time_out(id, batch.last_error.as_ref().unwrap_or(&cause), now);
+                    let better_cause = client.metadata.lockout_reason().or_else(|| batch.last_error.clone());
+                    self.time_out(id, &better_cause.unwrap_or(cause), now);
                 }
                 Some(Err(error)) => match self.step_after(&batch, id, &error) {
                     Some(step) => next.entry(step).or_default().push(id),

@@ -349,6 +349,8 @@ impl ClientCore {
         let change = self.network.poll_state_change()?;
         if let Some(failure) = self.network.authentication_failure_of_all_nodes(&change) {
             self.metadata.fail_authentication(failure);
+        } else if let Some(refusal) = self.network.login_refusal(&change) {
+            self.metadata.note_login_refusal(refusal);
         } else if change.change == StateChange::Ready {
             self.metadata.clear_authentication_failure();
         }

@@ -382,7 +382,7 @@ pub(super) fn wait_reason_of(
             .find_map(|lane| network.unavailability((node?, lane), now))
     };
     metadata
-        .other_cluster()
+        .lockout_reason()
         .or_else(|| submitted.last_error.clone())
         .or_else(of_node)
         .or_else(|| metadata.last_failure().cloned())

@@ -263,7 +263,7 @@ impl OffsetQuery {
             let leader = client.metadata.cluster().leader(&partition.topic, partition.partition)?;
             client.network.unavailability(leader.id, now)
         };
-        let cause = client.metadata.other_cluster().or_else(|| self.last_error.clone()).or_else(wait_reason);
+        let cause = client.metadata.lockout_reason().or_else(|| self.last_error.clone()).or_else(wait_reason);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
         let mut target = first.map_or_else(String::new, |partition| Target::leader_of(partition).to_string());
         target

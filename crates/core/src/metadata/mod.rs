@@ -35,7 +35,7 @@ use self::refresh_schedule::RefreshSchedule;
 use self::stale_metadata_guard::{ResponseSource, StaleMetadataGuard};
 use self::view::{AuthenticationFailures, Shared};
 use self::wanted_topics::WantedTopics;
-use crate::authentication::AuthenticationFailure;
+use crate::authentication::{AuthenticationFailure, LoginRefusal};
 use crate::cluster::{Cluster, Node, TopicPartition};
 use crate::config::ClientConfig;
 use crate::engine::DRIVER_LOST;
@@ -515,9 +515,21 @@ impl Metadata {
         self.publish();
     }
 
+    /// Stores the cause of a login outage, and ends the current waits if it is overdue (behaviour security_70).
+    pub(crate) fn note_login_refusal(&mut self, refusal: LoginRefusal) {
+        self.view.authentication.outage = Some(refusal.failure.clone());
+        if refusal.is_overdue {
+            self.fail_authentication(refusal.failure);
+        } else {
+            self.publish();
+        }
+    }
+
     /// Removes the authentication failure, because a broker has accepted the client.
     pub(crate) fn clear_authentication_failure(&mut self) {
-        if self.view.authentication.last.take().is_some() {
+        let failure = self.view.authentication.last.take();
+        let outage = self.view.authentication.outage.take();
+        if failure.is_some() || outage.is_some() {
             self.publish();
         }
     }

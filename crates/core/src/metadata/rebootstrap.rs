@@ -78,10 +78,11 @@ impl Metadata {
         self.bootstrap.attempts = 0;
     }
 
-    /// Why the client waits, while only some of bootstrap.servers lead to another cluster. Error messages prefer this reason to earlier
-    /// failures.
-    pub(crate) fn other_cluster(&self) -> Option<Arc<str>> {
-        self.bootstrap.other_cluster.clone()
+    /// Why the client can use no broker at all: only some of bootstrap.servers lead to another cluster, or its login has stopped working.
+    /// The errors of timeouts prefer this reason to an earlier failure of their own request, such as a lost connection.
+    pub(crate) fn lockout_reason(&self) -> Option<Arc<str>> {
+        let refused_login = self.view.authentication.outage.as_ref().map(|failure| &failure.text);
+        self.bootstrap.other_cluster.as_ref().or(refused_login).cloned()
     }
 
     /// During a rebootstrap, switches to a new cluster if all of bootstrap.servers report it. One address is not enough, because it may

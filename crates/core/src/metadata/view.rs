@@ -48,6 +48,8 @@ pub(super) struct AuthenticationFailures {
     pub(super) count: u64,
     /// `None` after a successful connection.
     pub(super) last: Option<AuthenticationFailure>,
+    /// The last refusal in a login outage, which ends no wait by itself. `None` after a successful connection.
+    pub(super) outage: Option<AuthenticationFailure>,
 }
 
 impl AuthenticationFailures {
@@ -124,6 +126,11 @@ impl MetadataHandle {
     /// The last authentication failure, while no broker accepts the client.
     pub fn authentication_failure(&self) -> Option<AuthenticationFailure> {
         self.view().authentication.last.clone()
+    }
+
+    /// The last refusal, while a client that has logged in before cannot log in again.
+    pub fn login_outage(&self) -> Option<AuthenticationFailure> {
+        self.view().authentication.outage.clone()
     }
 
     /// Returns a listener for the next change of the view. Create the listener before reading the view, or a change may be missed.

@@ -9,6 +9,7 @@ use super::node_connection::NodeConnection;
 use super::{ConnectionId, ConnectionState, Lane, NodeId, NodeLane, SizeController};
 use crate::cluster::Node;
 use crate::invariant::bug;
+use crate::time::Instant;
 
 /// The limit for `former_sizes`. It exceeds the number of brokers in any real cluster.
 const FORMER_SIZES_MAX: usize = 1_024;
@@ -100,6 +101,10 @@ impl ClusterConnectionStates {
 
     pub(super) fn forget_recent_failures(&mut self) {
         self.nodes.values_mut().for_each(|node| node.outage.recent_failure = None);
+    }
+
+    pub(super) fn end_login_backoff(&mut self) {
+        self.nodes.values_mut().for_each(|node| node.setup.login_retry_at = Instant::ORIGIN);
     }
 
     pub(super) fn remove(&mut self, node: NodeLane) {

@@ -40,8 +40,10 @@ pub(super) struct ConnectionSetup {
     pub(super) started_at: Instant,
     /// When the current attempt, or a repeated login, times out.
     pub(super) deadline: Option<Instant>,
-    /// When the next attempt may start.
-    pub(super) retry_at: Instant,
+    /// The end of this connection's own reconnect backoff.
+    reconnect_at: Instant,
+    /// After a failed login: the end of the backoff that all such connections share. See `LoginOutage`.
+    pub(super) login_retry_at: Instant,
     /// How long the open connection has needed until it was ready.
     pub(super) duration: Duration,
     /// The number of consecutive attempts that did not become `Ready`.
@@ -51,6 +53,17 @@ pub(super) struct ConnectionSetup {
 }
 
 impl ConnectionSetup {
+    /// When the next attempt may start.
+    pub(super) fn retry_at(&self) -> Instant {
+        self.reconnect_at.max(self.login_retry_at)
+    }
+
+    /// Allows the next attempt at once.
+    pub(super) fn skip_backoffs(&mut self) {
+        self.reconnect_at = Instant::ORIGIN;
+        self.login_retry_at = Instant::ORIGIN;
+    }
+
     /// Starts the timeout for a DNS lookup, or for a socket to the next address.
     pub(super) fn start_timeout(&mut self, backoffs: &Backoffs, rng: &mut SmallRng, now: Instant) {
         self.deadline = Some(now + backoffs.setup.after(self.failed_connects, rng));
@@ -79,9 +92,9 @@ impl ConnectionSetup {
         rng: &mut SmallRng,
         now: Instant,
     ) {
-        (self.retry_at, self.deadline) = (now, None);
+        (self.reconnect_at, self.deadline) = (now, None);
         if is_wanted {
-            self.retry_at += backoffs.reconnect.after(self.failed_attempts, rng);
+            self.reconnect_at += backoffs.reconnect.after(self.failed_attempts, rng);
             self.failed_attempts = self.failed_attempts.saturating_add(1);
         }
     }

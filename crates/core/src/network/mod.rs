@@ -11,6 +11,7 @@ mod connection_setup;
 mod handshake;
 mod host_addresses;
 mod kafka_releases;
+mod login_outage;
 mod misrouting_detector;
 mod network_client;
 mod node_api_versions;

@@ -105,13 +105,15 @@ impl NodeConnection {
     pub(super) fn set_identity(&mut self, identity: Option<BrokerIdentity>) {
         if self.broker.identity.is_some() && self.broker.identity != identity {
             self.addresses.other_clusters.clear();
-            self.setup.retry_at = Instant::ORIGIN;
+            self.setup.skip_backoffs();
         }
         self.broker.identity = identity;
     }
 
     pub(super) fn may_connect(&self, now: Instant) -> bool {
-        self.state == ConnectionState::Disconnected && now >= self.setup.retry_at && !self.broker.is_retiring
+        self.state == ConnectionState::Disconnected
+            && now >= self.setup.retry_at()
+            && !self.broker.is_retiring
     }
 
     /// Whether the connection accepts requests.

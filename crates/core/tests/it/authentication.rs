@@ -3,25 +3,33 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use milena_core::metadata::{MetadataError, MetadataWait};
+use milena_core::config::ProducerConfig;
+use milena_core::engine::Event;
+use milena_core::metadata::{AuthenticationWatch, MetadataError, MetadataWait};
 use milena_core::producer::ProduceError;
 use milena_core::time::Instant;
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 use crate::support::producer::Test;
-use crate::support::{PeerRequest, Reach, Reply, TOKEN, assert_gaps, ms, secs};
+use crate::support::{PeerRequest, Reach, Reply, TOKEN, Warnings, assert_gaps, ms, secs, subscribe};
 
 /// A producer with SASL. All brokers are bootstrap addresses, and broker N leads partition N − 1.
-fn producer(
+fn producer(brokers: i32, session: Duration, is_refused: impl FnMut(&PeerRequest) -> bool + 'static) -> Test {
+    producer_with(crate::support::producer::config(), brokers, session, is_refused)
+}
+
+fn producer_with(
+    mut config: ProducerConfig,
     brokers: i32,
     session: Duration,
     mut is_refused: impl FnMut(&PeerRequest) -> bool + 'static,
 ) -> Test {
-    let mut config = crate::support::producer::config();
     config.client.bootstrap = (1..=brokers).map(|id| (format!("b{id}"), 9092)).collect();
     config.set("security.protocol", "sasl_ssl").expect("valid");
     config.set("sasl.mechanism", "PLAIN").expect("valid");
@@ -217,17 +225,25 @@ fn security_30_disconnect_in_the_login_is_retried() {
 }
 
 #[test]
-fn security_30_queued_records_fail_until_the_login_works() {
-    let is_revoked = Rc::new(Cell::new(false));
-    let revoked = Rc::clone(&is_revoked);
-    let mut test = producer(2, Duration::ZERO, move |_| revoked.get());
+fn security_30_queued_records_fail_after_a_tls_error_until_tls_works() {
+    let mut test = producer(2, Duration::ZERO, |_| false);
     test.warm_up(2);
-    is_revoked.set(true);
-    (1..=2).for_each(|broker| test.harness.disconnect(broker, "restart"));
-    let (started, delivery) = (test.harness.now, test.send(0, "refused"));
-    assert!(matches!(test.outcome(delivery), Err(ProduceError::Authentication { .. })));
-    assert!(test.harness.now - started < ms(200));
-    is_revoked.set(false);
+    for broker in 1..=2 {
+        test.harness.peer.broker(broker).delay = ms(50);
+        test.harness.disconnect(broker, "restart");
+    }
+
+    // Each new connection fails before its handshake can end.
+    let mut delivery = test.send(0, "refused");
+    for _ in 0..200 {
+        for connection in [1, 2].map(|broker| test.harness.peer.connections_of(broker)).concat() {
+            let reason = "the certificate has expired".to_owned();
+            test.harness.schedule(ms(0), Event::TlsFailed { connection, reason, is_wrong_protocol: false });
+        }
+        test.harness.advance(ms(1));
+    }
+    assert!(matches!(delivery.result(), Some(Err(ProduceError::Authentication { .. }))));
+
     let delivery = test.send(0, "accepted");
     test.outcome(delivery).unwrap();
     assert_eq!(test.values(0), ["accepted"]);
@@ -260,4 +276,129 @@ fn security_31_old_refusal_does_not_count_in_a_later_outage() {
     test.harness.peer.broker(2).reach = Reach::Refuses;
     test.harness.disconnect(2, "killed");
     assert!(test.outcome(held_up).is_ok());
+}
+
+/// Returns a producer that has logged in, whose connections have then ended, and whose logins fail while the flag is set.
+fn locked_out_producer(brokers: i32, delivery_timeout: Duration) -> (Test, Rc<Cell<bool>>) {
+    let mut config = crate::support::producer::config();
+    config.set("delivery.timeout.ms", &delivery_timeout.as_millis().to_string()).expect("valid");
+    let is_locked_out = Rc::new(Cell::new(false));
+    let is_refused = Rc::clone(&is_locked_out);
+    let mut test = producer_with(config, brokers, Duration::ZERO, move |_| is_refused.get());
+    test.warm_up(brokers as usize);
+
+    is_locked_out.set(true);
+    (1..=brokers).for_each(|broker| test.harness.disconnect(broker, "restart"));
+    (test, is_locked_out)
+}
+
+/// The seed chooses the number of brokers, their delays, the lifetime of sessions, the recovery strategy and the length of the outage.
+#[test]
+fn security_69_no_record_fails_while_logins_fail_for_a_while() {
+    for seed in 0..30 {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let brokers = rng.random_range(1..=4);
+        let session = ms(rng.random_range(1_000..5_000));
+        let begins_at = crate::support::START + secs(5);
+        let ends_at = begins_at + secs(rng.random_range(1..90));
+
+        let mut config = crate::support::producer::config();
+        config.client.rebootstrap = rng.random();
+        let is_refused = move |request: &PeerRequest| (begins_at..ends_at).contains(&request.at);
+        let mut test = producer_with(config, brokers, session, is_refused);
+        test.warm_up(brokers as usize);
+        for broker in 1..=brokers {
+            test.harness.peer.broker(broker).delay = ms(rng.random_range(0..20));
+        }
+
+        let mut deliveries = Vec::new();
+        while test.harness.now < ends_at {
+            deliveries.push(test.send(rng.random_range(0..brokers), "v"));
+            test.harness.advance(ms(500));
+            assert_eq!(test.shared.metadata().authentication_failure(), None, "seed {seed}");
+        }
+
+        let sent = deliveries.len();
+        assert!(test.outcomes(deliveries).iter().all(Result::is_ok), "seed {seed}");
+        assert!(test.harness.now < ends_at + secs(11), "seed {seed}: the backoff is too long");
+        let written: usize = (0..brokers).map(|partition| test.values(partition).len()).sum();
+        assert_eq!(written, sent, "seed {seed}");
+    }
+}
+
+#[test]
+fn security_69_connections_share_a_backoff_of_up_to_ten_seconds() {
+    let (mut test, _) = locked_out_producer(5, secs(600));
+    let _deliveries: Vec<_> = (0..5).map(|partition| test.send(partition, "waits")).collect();
+    test.harness.advance(secs(30));
+    let earlier_logins = test.harness.peer.count(ApiKey::SaslAuthenticate);
+    test.harness.advance(secs(60));
+
+    let logins = test.harness.peer.asked(ApiKey::SaslAuthenticate);
+    let gaps = logins[earlier_logins..].windows(2).map(|pair| pair[1].at - pair[0].at);
+    let pauses: Vec<_> = gaps.filter(|gap| *gap > ms(500)).collect();
+    assert!(pauses.len() >= 5, "{pauses:?}");
+    assert!(pauses.iter().all(|pause| (secs(6)..ms(10_100)).contains(pause)), "{pauses:?}");
+    assert!(logins.len() - earlier_logins <= 5 * (pauses.len() + 1), "one login for each broker in a round");
+}
+
+#[test]
+fn security_69_warning_and_timeouts_name_the_failed_login() {
+    let warnings = Warnings::default();
+    let _guard = subscribe(warnings.clone());
+    let (mut test, _) = locked_out_producer(2, secs(40));
+    let delivery = test.send(0, "expires");
+    let mut wait = MetadataWait::new("other", None, test.harness.now + secs(40));
+    assert!(wait.poll(test.shared.metadata(), test.harness.now).is_pending());
+
+    let error = test.outcome(delivery).unwrap_err();
+    assert!(matches!(error, ProduceError::TimedOut { .. }), "{error}");
+    assert!(error.to_string().contains("wrong password"), "{error}");
+
+    let Poll::Ready(Err(error)) = wait.poll(test.shared.metadata(), test.harness.now) else {
+        panic!("the wait has not timed out")
+    };
+    assert!(matches!(error, MetadataError::TimedOut { .. }), "{error}");
+    assert!(error.to_string().contains("wrong password"), "{error}");
+
+    let warnings = warnings.0.lock();
+    assert!(warnings.iter().any(|warning| warning.contains("wrong password")), "{warnings:?}");
+}
+
+#[test]
+fn security_70_poll_gets_the_error_after_two_minutes_while_records_wait() {
+    let (mut test, is_locked_out) = locked_out_producer(2, secs(600));
+    let delivery = test.send(0, "waits");
+    // This is what the poll of each kind of consumer waits for.
+    let mut watch = AuthenticationWatch::new(test.shared.metadata());
+    let mut cx = Context::from_waker(Waker::noop());
+
+    test.harness.advance(secs(119));
+    assert!(watch.poll_failure(&mut cx).is_pending());
+    test.harness.advance(secs(12));
+    let Poll::Ready(failure) = watch.poll_failure(&mut cx) else { panic!("the failure was not reported") };
+    assert_eq!(failure.code, Some(ErrorCode::SASL_AUTHENTICATION_FAILED));
+    assert!(failure.text.ends_with("wrong password"), "{failure}");
+
+    is_locked_out.set(false);
+    test.outcome(delivery).unwrap();
+    assert_eq!(test.shared.metadata().authentication_failure(), None);
+}
+
+/// Neither the long backoff nor the two minutes of the refusing broker may count against the other one.
+#[test]
+fn security_31_long_refusal_of_one_broker_does_not_delay_a_reconnect_to_another() {
+    let mut config = crate::support::producer::config();
+    config.set("delivery.timeout.ms", "600000").expect("valid");
+    let mut test = producer_with(config, 2, Duration::ZERO, |request| request.broker == 1);
+    let (_held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
+    test.outcome(other).unwrap();
+    test.harness.advance(secs(200));
+
+    let (restarted_at, mut watch) = (test.harness.now, AuthenticationWatch::new(test.shared.metadata()));
+    test.harness.disconnect(2, "restart");
+    let delivery = test.send(1, "after the restart");
+    test.outcome(delivery).unwrap();
+    assert!(test.harness.now - restarted_at < secs(1));
+    assert!(watch.poll_failure(&mut Context::from_waker(Waker::noop())).is_pending());
 }

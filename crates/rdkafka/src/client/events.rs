@@ -88,7 +88,8 @@ impl EventQueue {
             for (_, reason) in failures.iter().filter(|(address, _)| reported.insert(Arc::clone(address))) {
                 self.push(ClientEvent::BrokerFailure(RDKafkaError::new(BrokerTransportFailure, &**reason)));
             }
-            let outage = match metadata.authentication_failure() {
+            // Like librdkafka, report a refused login at once, because the program may respond with new credentials.
+            let outage = match metadata.authentication_failure().or_else(|| metadata.login_outage()) {
                 Some(failure) => Some(RDKafkaError::new(Authentication, failure.to_string())),
                 None => (failures.len() >= view.cluster.nodes().len().max(1)).then(|| {
                     RDKafkaError::new(

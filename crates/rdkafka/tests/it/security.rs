@@ -70,6 +70,40 @@ async fn rdkafka_35_new_credentials_are_used_at_the_next_login() {
     assert!(!format!("{producer:?}").contains(password));
 }
 
+/// A program may wait for this error before it replaces its password, so the error must not wait for the end of the outage.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn security_69_rdkafka_reports_a_failed_login_at_once_and_fails_no_record() {
+    let cluster = EmbeddedCluster::builder().brokers(1).secured();
+    let cluster = cluster.set("connections.max.reauth.ms", "1000").start().await.unwrap();
+    cluster.create_topic("t", 1, 1).await.unwrap();
+    let properties = cluster.client_config();
+    let password = properties.get("sasl.jaas.config").unwrap().split('"').nth(3).unwrap();
+    let producer = producer(&config(&[
+        ("bootstrap.servers", &cluster.bootstrap()),
+        ("security.protocol", "sasl_ssl"),
+        ("ssl.ca.pem", cluster.ca_pem().unwrap()),
+        ("sasl.mechanisms", "SCRAM-SHA-512"),
+        ("sasl.username", "client"),
+        ("sasl.password", password),
+    ]));
+    producer.send(record("before")).unwrap();
+    producer.flush(LONG).unwrap();
+
+    // The connection ends with its session, and each record then needs a new login.
+    producer.client().sasl_set_credentials("client", "wrong").unwrap();
+    let mut sent = 1;
+    assert_eventually(|| {
+        producer.send(record("during")).unwrap();
+        sent += 1;
+        producer.poll(SHORT);
+        producer.context().log.lock().contains("Authentication (")
+    });
+
+    producer.client().sasl_set_credentials("client", password).unwrap();
+    producer.flush(LONG).unwrap();
+    assert_eq!(producer.context().errors(), vec![None; sent]);
+}
+
 #[test]
 fn rdkafka_32_localhost_is_no_error() {
     let cluster = TestCluster::new(1, 1);

@@ -100,7 +100,7 @@ impl Consumer {
     /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other partitions, and
     /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues by itself once it has the
     /// permission. It is also an error if there is no partition to read. If no broker accepts the login, the error is
-    /// [`ErrorKind::NotAuthenticated`].
+    /// [`ErrorKind::NotAuthenticated`]. A consumer that has logged in before first keeps trying for two minutes.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         let poll = RunningPoll(self);
         poll_fn(|cx| poll.0.poll_records(cx)).await

@@ -141,10 +141,11 @@ impl CommitManager {
     /// Fails the calls whose deadline has passed.
     fn time_out(&mut self, turn: &ConsumerTurn<'_>) {
         while let Some(mut call) = self.calls.pop_front_if(|call| turn.now >= call.deadline) {
-            let cause = self.last_error.as_ref().map_or_else(
-                || "the coordinator has not answered earlier requests".to_owned(),
-                |(error, _)| error.to_string(),
-            );
+            let cause = match (turn.client.metadata.lockout_reason(), &self.last_error) {
+                (Some(reason), _) => reason.to_string(),
+                (None, Some((error, _))) => error.to_string(),
+                (None, None) => "the coordinator has not answered earlier requests".to_owned(),
+            };
             let (waited, cluster) = (turn.now - call.called_at, turn.client.metadata.cluster());
             call.slot.fail(errors::commit_timed_out(waited, &cause, cluster));
         }

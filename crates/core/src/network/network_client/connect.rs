@@ -21,7 +21,7 @@ use rand::rngs::SmallRng;
 
 use super::NetworkClient;
 use super::state_change::{DisconnectCause, NodeStateChange, StateChange};
-use crate::authentication::{AuthenticationFailure, SaslBytes, SaslCommand, SaslStep};
+use crate::authentication::{AuthenticationFailure, LoginRefusal, SaslBytes, SaslCommand, SaslStep};
 use crate::engine::Command;
 use crate::invariant::bug;
 use crate::network::channel::{InFlightRequest, Purpose};
@@ -251,7 +251,7 @@ impl NetworkClient {
         }
         let error =
             HandshakeError::Authentication { code: None, reason, is_retriable: false, is_wrong_protocol };
-        self.fail_handshake(node, connection, &error, now);
+        self.fail_handshake(node, connection, &error, cause_of_failed_handshake(&error, false), now);
     }
 
     /// Handles the next step of the SASL mechanism. The driver computes it, because the core has no secrets.
@@ -268,8 +268,31 @@ impl NetworkClient {
         input: HandshakeInput<'_>,
         now: Instant,
     ) {
-        if let Err(error) = self.try_handshake_step(node, connection, input, now) {
-            self.fail_handshake(node, connection, &error, now);
+        let Err(error) = self.try_handshake_step(node, connection, input, now) else { return };
+
+        let is_renewal = self.state(node) == ConnectionState::Ready;
+        let mut cause = cause_of_failed_handshake(&error, is_renewal);
+        let is_failed_login = matches!(error, HandshakeError::Authentication { .. });
+        if is_failed_login && !is_renewal && self.login_outage.has_logged_in() {
+            cause = self.join_login_outage(node, cause, now);
+        }
+        self.fail_handshake(node, connection, &error, cause, now);
+    }
+
+    /// Lets a connection whose login has failed wait for the shared backoff. Returns the cause that replaces `cause`, so that no caller
+    /// gets an error yet (behaviour security_69).
+    fn join_login_outage(&mut self, node: NodeLane, cause: DisconnectCause, now: Instant) -> DisconnectCause {
+        let retry_at = self.login_outage.note_failure(&mut self.rng, now);
+        if let Some(state) = self.nodes.expected_mut(node) {
+            state.setup.login_retry_at = retry_at;
+        }
+
+        match cause {
+            DisconnectCause::AuthenticationFailed { code, .. } => {
+                DisconnectCause::LoginRefused { code, is_overdue: self.login_outage.is_overdue(now) }
+            }
+            // An error such as HTTP 503 says nothing about the credentials, however long it lasts.
+            retriable => retriable,
         }
     }
 
@@ -338,6 +361,10 @@ impl NetworkClient {
             };
         }
         state.note_ready(now);
+        if self.settings.has_sasl() {
+            self.login_outage.note_login();
+            self.nodes.end_login_backoff();
+        }
         self.mark_responsive(node, now);
         self.note_change(node, StateChange::Ready);
         self.remove_retired_nodes(now);
@@ -349,6 +376,7 @@ impl NetworkClient {
         node: NodeLane,
         connection: ConnectionId,
         error: &HandshakeError,
+        cause: DisconnectCause,
         now: Instant,
     ) {
         if matches!(error, HandshakeError::Authentication { .. }) {
@@ -362,8 +390,6 @@ impl NetworkClient {
         {
             state.addresses.other_clusters.note(address, cluster_id);
         }
-        let is_renewal = self.state(node) == ConnectionState::Ready;
-        let cause = cause_of_failed_handshake(error, is_renewal);
         self.disconnect(node, cause, &error.to_string(), now);
         if matches!(cause, DisconnectCause::AuthenticationFailed { .. }) && !self.has_lasting_connection() {
             self.connect_to_untried_nodes(now);
@@ -405,6 +431,20 @@ impl NetworkClient {
         let have_all_failed =
             self.nodes.mains().all(|(id, state)| state.broker.is_retiring || has_failed(id));
         if have_all_failed { Some(failure) } else { None }
+    }
+
+    /// Returns the refusal if `change` is part of a login outage, and no other connection works.
+    pub(crate) fn login_refusal(&self, change: &NodeStateChange) -> Option<LoginRefusal> {
+        let StateChange::Disconnected { cause: DisconnectCause::LoginRefused { code, is_overdue }, .. } =
+            change.change
+        else {
+            return None;
+        };
+        if self.has_lasting_connection() {
+            return None;
+        }
+        let failure = AuthenticationFailure { code, text: change.failure()?.into() };
+        Some(LoginRefusal { failure, is_overdue })
     }
 
     /// Logs in again, or closes the connection if its session is too short for that. No request is in flight (behaviour security_29).

@@ -6,7 +6,7 @@
 //! | cause | reconnect backoff | unresponsive afterwards | smaller requests and fetches |
 //! |---|---|---|---|
 //! | `Idle`, `Dropped` | no | no, and an earlier mark is removed | no |
-//! | `SetupFailed`, `AuthenticationFailed`, `Misrouted` | yes | yes | no |
+//! | `SetupFailed`, `AuthenticationFailed`, `LoginRefused`, `Misrouted` | yes | yes | no |
 //! | `Lost`, `FirstRequestDropped`, `RequestTimedOut` | yes | if a request was in flight | if a produce request or a fetch was in flight |
 //! | `ProtocolViolation`, `Abandoned` | yes | if a request was in flight | no |
 //!
@@ -190,6 +190,7 @@ impl NetworkClient {
         // hour ago, and broker 1 restarts now. If that refusal still counted, all queued records would fail with an authentication error.
         if has_worked {
             self.nodes.forget_recent_failures();
+            self.login_outage.note_end_of_working_connection();
         }
         self.output.push_state_change(change);
 

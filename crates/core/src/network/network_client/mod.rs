@@ -53,6 +53,7 @@ use self::settings::NetworkSettings;
 use super::channel::Purpose;
 use super::cluster_connection_states::ClusterConnectionStates;
 use super::connection_metrics::ConnectionMetrics;
+use super::login_outage::LoginOutage;
 use super::node_connection::NodeConnection;
 use super::{
     ClientResponse, ConnectionState, FetchSample, Lane, NodeId, NodeLane, OtherCluster, SizeController,
@@ -74,6 +75,7 @@ pub struct NetworkClient {
     nodes: ClusterConnectionStates,
     /// Whether a broker has ever returned metadata. It stays true during a rebootstrap.
     was_bootstrapped: bool,
+    login_outage: LoginOutage,
     /// A version number for the set of unresponsive nodes. See [`responsiveness_changes`](Self::responsiveness_changes).
     responsiveness_changes: u64,
     ids: IdCounters,
@@ -93,6 +95,7 @@ impl NetworkClient {
             awaits_removed_brokers: false,
             nodes: ClusterConnectionStates::new(config.request_timeout),
             was_bootstrapped: false,
+            login_outage: LoginOutage::default(),
             responsiveness_changes: 0,
             ids: IdCounters::new(),
             rng: SmallRng::seed_from_u64(seed),
@@ -162,7 +165,7 @@ impl NetworkClient {
     /// Whether the node waits for its backoff after a failed attempt or a lost connection.
     pub fn connection_failed(&self, node: impl Into<NodeLane>, now: Instant) -> bool {
         let Some(state) = self.nodes.get(node.into()) else { return false };
-        state.state == ConnectionState::Disconnected && now < state.setup.retry_at
+        state.state == ConnectionState::Disconnected && now < state.setup.retry_at()
     }
 
     /// When to check the node again, if no event comes before: the end of its backoff or throttling.
@@ -170,7 +173,7 @@ impl NetworkClient {
         let Some(state) = self.nodes.get(node.into()) else { return Instant::FAR_FUTURE };
         let throttled_until = state.responsiveness.throttled_until;
         match state.state {
-            ConnectionState::Disconnected => state.setup.retry_at.max(now),
+            ConnectionState::Disconnected => state.setup.retry_at().max(now),
             ConnectionState::Ready if now < throttled_until => throttled_until,
             _ => Instant::FAR_FUTURE,
         }

@@ -20,7 +20,7 @@ pub struct NodeStateChange {
 }
 
 impl NodeStateChange {
-    /// The error for callers, if TLS or the login has failed.
+    /// The error for callers, if TLS or the first login has failed.
     pub(crate) fn authentication_failure(&self) -> Option<AuthenticationFailure> {
         let StateChange::Disconnected { cause: DisconnectCause::AuthenticationFailed { code, .. }, .. } =
             self.change
@@ -38,9 +38,8 @@ impl NodeStateChange {
             DisconnectCause::Idle | DisconnectCause::Dropped | DisconnectCause::Abandoned => None,
             DisconnectCause::SetupFailed
             | DisconnectCause::Misrouted
-            | DisconnectCause::AuthenticationFailed { .. } => {
-                Some(format!("cannot connect to {address}: {reason}"))
-            }
+            | DisconnectCause::AuthenticationFailed { .. }
+            | DisconnectCause::LoginRefused { .. } => Some(format!("cannot connect to {address}: {reason}")),
             DisconnectCause::Lost
             | DisconnectCause::FirstRequestDropped
             | DisconnectCause::ProtocolViolation
@@ -78,12 +77,19 @@ pub enum StateChange {
 pub enum DisconnectCause {
     /// The connection could not be established, or the handshake failed.
     SetupFailed,
-    /// TLS or the login has failed. A retry with the same settings would fail too.
+    /// TLS has failed, or the login of a client that has never logged in. A retry with the same settings would fail too.
     AuthenticationFailed {
         /// The broker's error code, if it has sent one.
         code: Option<ErrorCode>,
         /// Whether the listener has a different security.protocol than the client.
         is_wrong_protocol: bool,
+    },
+    /// The broker or the identity provider has refused a client that has logged in before. That counts as an outage.
+    LoginRefused {
+        /// The broker's error code, if it has sent one.
+        code: Option<ErrorCode>,
+        /// Whether logins have failed for so long that the credentials may have been revoked.
+        is_overdue: bool,
     },
     /// The broker has closed the connection at the first request of a client without SASL. The next connection asks whether a login is
     /// required.
@@ -114,6 +120,12 @@ impl DisconnectCause {
 
     /// Whether the client could not connect or log in.
     pub(super) fn is_setup_failure(self) -> bool {
-        matches!(self, Self::SetupFailed | Self::Misrouted | Self::AuthenticationFailed { .. })
+        matches!(
+            self,
+            Self::SetupFailed
+                | Self::Misrouted
+                | Self::AuthenticationFailed { .. }
+                | Self::LoginRefused { .. }
+        )
     }
 }

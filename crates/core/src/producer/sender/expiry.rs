@@ -122,7 +122,7 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
         partition.report_failure(reason, turn.client.warnings(), now);
     }
     let error = |queue: &PartitionQueue, last_error: Option<Arc<str>>| {
-        let cause = turn.client.metadata.other_cluster().or(last_error).or(wait_reason.clone());
+        let cause = turn.client.metadata.lockout_reason().or(last_error).or(wait_reason.clone());
         timed_out(queue, timeout, cause)
     };
     let next_unsent_expiry = expire_unsent(partition, timeout, error, turn);
