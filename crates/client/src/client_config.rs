@@ -12,7 +12,7 @@ use milena_security::Secret;
 
 use crate::error::{Advice, Error, ErrorKind, Result};
 use crate::properties::ConfigProviders;
-use crate::security::{Sasl, SecuritySettings, Tls};
+use crate::security::{Sasl, SecuritySettings, Tls, UnresolvedValue};
 use crate::transport::{ChannelBuilder, TcpConnector};
 
 /// The address of a cluster, and the settings that all its clients have in common.
@@ -172,9 +172,13 @@ impl<C: SetByName> Settings<C> {
         if self.providers.set(key, value)? {
             return Ok(());
         }
-        let value = Secret::new(self.providers.resolve(value)?);
-        if !self.security.set(key, value.expose()) {
-            self.config.set_by_name(key, value.expose())?;
+
+        let resolved = Secret::new(self.providers.resolve(value)?);
+        let has_references = resolved.expose() != value;
+        let unresolved =
+            has_references.then(|| UnresolvedValue { text: value.into(), providers: self.providers.clone() });
+        if !self.security.set(key, resolved.expose(), unresolved) {
+            self.config.set_by_name(key, resolved.expose())?;
             self.names.push(key.to_owned());
         }
         Ok(())

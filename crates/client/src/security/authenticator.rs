@@ -12,6 +12,7 @@ use milena_security::sasl::scram::ScramClient;
 use milena_security::{SecretBytes, SecurityError};
 use tokio::sync::mpsc;
 
+use super::password_source::PasswordSource;
 use super::sasl::{PasswordLogin, Sasl, SaslCredentials, ScramLogin};
 use super::token_cache::{TokenCache, TokenSchedule};
 use super::{SecurityResult, aws};
@@ -45,7 +46,7 @@ fn token(message: SecretBytes) -> SaslToken {
 pub(crate) struct Authenticator(LoginState);
 
 enum LoginState {
-    Password(Arc<ArcSwap<PasswordLogin>>),
+    Password(Arc<ArcSwap<PasswordLogin>>, Option<PasswordSource>),
     OAuthBearer(TokenCache),
     #[cfg(feature = "gssapi")]
     Gssapi(SharedKerberosLogin),
@@ -55,12 +56,17 @@ enum LoginState {
 type SharedKerberosLogin = Arc<tokio::sync::Mutex<milena_security::login::KerberosLogin>>;
 
 impl Authenticator {
-    pub(super) fn new(sasl: Sasl, schedule: TokenSchedule, bootstrap: &str) -> SecurityResult<Self> {
+    pub(super) fn new(
+        sasl: Sasl,
+        password_source: Option<PasswordSource>,
+        schedule: TokenSchedule,
+        bootstrap: &str,
+    ) -> SecurityResult<Self> {
         let oauthbearer = |provider| LoginState::OAuthBearer(TokenCache::new(provider, schedule));
         Ok(Self(match sasl.0 {
             SaslCredentials::Password(shared) => {
                 shared.load().check()?;
-                LoginState::Password(shared)
+                LoginState::Password(shared, password_source)
             }
             SaslCredentials::OAuthBearer(provider) => oauthbearer(provider),
             SaslCredentials::MskIam { credentials, region } => {
@@ -82,10 +88,11 @@ impl Authenticator {
     pub(crate) async fn log_in(&self, host: &str, mut exchange: SaslExchange) {
         tracing::trace!(host, "logging in");
         let outcome = match &self.0 {
-            LoginState::Password(shared) => match &*shared.load_full() {
-                PasswordLogin::Plain(message) => exchange.send(token(message.encode())).await.map(drop),
-                PasswordLogin::Scram(login) => scram(login, &mut exchange).await,
-            },
+            LoginState::Password(shared, None) => password(shared, &mut exchange).await,
+            LoginState::Password(shared, Some(source)) => {
+                let attempt = source.begin_login(shared).await;
+                password(shared, &mut exchange).await.map(|()| attempt.note_success())
+            }
             LoginState::OAuthBearer(tokens) => oauthbearer(tokens, &mut exchange).await,
             #[cfg(feature = "gssapi")]
             LoginState::Gssapi(login) => gssapi(login, host.to_owned(), &mut exchange).await,
@@ -95,6 +102,13 @@ impl Authenticator {
             Err(error) => SaslStep::Failed { reason: error.to_string(), is_retriable: error.is_retriable() },
         };
         exchange.report(step).await;
+    }
+}
+
+async fn password(credentials: &ArcSwap<PasswordLogin>, exchange: &mut SaslExchange) -> SecurityResult<()> {
+    match &*credentials.load_full() {
+        PasswordLogin::Plain(message) => exchange.send(token(message.encode())).await.map(drop),
+        PasswordLogin::Scram(login) => scram(login, exchange).await,
     }
 }
 

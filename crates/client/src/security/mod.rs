@@ -9,6 +9,7 @@
 mod authenticator;
 mod aws;
 mod oauth_settings;
+mod password_source;
 mod sasl;
 mod sasl_settings;
 mod settings;
@@ -19,6 +20,7 @@ mod values;
 
 pub(crate) use authenticator::{Authenticator, SaslExchange};
 pub use aws::{AwsCredentials, AwsCredentialsProvider};
+pub(crate) use password_source::UnresolvedValue;
 pub use sasl::Sasl;
 pub(crate) use settings::{Security, SecuritySettings};
 pub use tls::Tls;

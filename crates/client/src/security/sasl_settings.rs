@@ -24,6 +24,11 @@ pub(super) fn credentials_key(values: &SettingValues) -> Option<&'static str> {
         .find(|key| values.text(key).is_some())
 }
 
+/// Whether a setting can contain the user or the password of PLAIN or SCRAM.
+pub(super) fn is_password_setting(key: &str) -> bool {
+    key == JAAS_CONFIG || SHORT_FORM.iter().any(|(name, _)| *name == key)
+}
+
 pub(super) fn mechanism(values: &SettingValues) -> SecurityResult<Option<Mechanism>> {
     values.parse("sasl.mechanism", |name| {
         if name == MSK_MECHANISM { Ok(Mechanism::OAuthBearer) } else { name.parse() }

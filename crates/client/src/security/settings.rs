@@ -1,11 +1,13 @@
 //! [`SecuritySettings`]: combines settings such as `ssl.*` and `sasl.*` with the [`Tls`] and [`Sasl`] values given in code.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milena_core::catalog::is_security_setting;
 use milena_security::sasl::Mechanism;
 use milena_security::{SecurityError, SecurityProtocol};
 
+use super::password_source::{PasswordSource, UnresolvedValue};
 use super::values::SettingValues;
 use super::{Authenticator, Sasl, SecurityResult, Tls, TlsConfigSource, oauth_settings, sasl_settings};
 
@@ -36,13 +38,22 @@ pub(crate) struct SecuritySettings {
     pub(crate) tls: Option<Tls>,
     pub(crate) sasl: Option<Sasl>,
     values: SettingValues,
+    /// The settings with a user or a password that refer to a config provider.
+    unresolved: BTreeMap<String, UnresolvedValue>,
     /// The value of bootstrap.servers, which can contain the region of an MSK cluster.
     bootstrap: String,
 }
 
 impl SecuritySettings {
-    /// Stores a setting. Returns `false` if it belongs to the core.
-    pub(crate) fn set(&mut self, key: &str, value: &str) -> bool {
+    /// Stores a setting. Returns `false` if it belongs to the core. `unresolved` is its original value, if that had references.
+    pub(crate) fn set(&mut self, key: &str, value: &str, unresolved: Option<UnresolvedValue>) -> bool {
+        match unresolved {
+            Some(unresolved) if sasl_settings::is_password_setting(key) => {
+                self.unresolved.insert(key.to_owned(), unresolved);
+            }
+            _ => drop(self.unresolved.remove(key)),
+        }
+
         let is_own = is_security_setting(key);
         if is_own {
             // Confluent Cloud writes librdkafka's name into its files for all languages except Java.
@@ -57,7 +68,7 @@ impl SecuritySettings {
     /// Checks the settings and reads the certificates. Blocks.
     pub(crate) fn finish(self) -> SecurityResult<Security> {
         let protocol = self.protocol()?;
-        let Self { tls, sasl, values, bootstrap } = self;
+        let Self { tls, sasl, values, unresolved, bootstrap } = self;
         check_schemes(&bootstrap, protocol)?;
         let mut tls = tls.unwrap_or_default();
         for (key, value) in &values.0 {
@@ -78,10 +89,11 @@ impl SecuritySettings {
             }
             (None, _) => protocol.has_sasl().then(|| sasl_settings::sasl(&values)).transpose()?,
         };
+        let password_source = PasswordSource::new(unresolved, values);
         let security = Security {
             mechanism: sasl.as_ref().map(Sasl::mechanism),
             authenticator: sasl
-                .map(|sasl| Authenticator::new(sasl, schedule, &bootstrap).map(Arc::new))
+                .map(|sasl| Authenticator::new(sasl, password_source, schedule, &bootstrap).map(Arc::new))
                 .transpose()?,
             tls: protocol.has_tls().then(|| TlsConfigSource::load(tls)).transpose()?,
         };

@@ -135,3 +135,40 @@ async fn security_30_each_waiting_call_gets_the_refusal() {
         );
     }
 }
+
+#[tokio::test]
+async fn security_71_password_file_is_read_again_after_a_failed_login() {
+    let broker = TestBroker::start(&[]).await;
+    for (key, template) in [
+        ("sasl.password", "PASSWORD"),
+        ("sasl.jaas.config", "PlainLoginModule required username=ada password='PASSWORD';"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("secret.properties");
+        std::fs::write(&path, "password=old MARKER").unwrap();
+        let value = template.replace("PASSWORD", &format!("${{file:{}:password}}", path.display()));
+        let settings = [
+            ("config.providers", "file"),
+            ("security.protocol", "SASL_PLAINTEXT"),
+            ("sasl.mechanism", "PLAIN"),
+            ("sasl.username", if key == "sasl.password" { "ada" } else { "" }),
+            (key, &value),
+        ];
+        let producer = Producer::builder(with(broker.at("SASL_PLAINTEXT"), &settings)).build().unwrap();
+        assert_error(&send(&producer).await.unwrap_err(), ErrorKind::NotAuthenticated, "Invalid username");
+
+        // While the file is missing, the client keeps trying the old password.
+        std::fs::remove_file(&path).unwrap();
+        for _ in 0..2 {
+            assert_error(
+                &send(&producer).await.unwrap_err(),
+                ErrorKind::NotAuthenticated,
+                "Invalid username",
+            );
+        }
+
+        std::fs::write(&path, "password=MARKER").unwrap();
+        send_until_accepted(&producer).await;
+        assert_no_secret(&format!("{producer:?}"));
+    }
+}
