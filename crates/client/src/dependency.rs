@@ -149,7 +149,9 @@ pub(crate) struct RecordName {
 
 pub(crate) fn write_with_sources(error: &dyn Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     write!(f, "{error}")?;
+    // The marks only tell the processor whom to blame.
     std::iter::successors(error.source(), |&cause| cause.source())
+        .filter(|source| !source.is::<BadRecord>() && !source.is::<Unavailable>())
         .try_for_each(|source| write!(f, ": {source}"))
 }
 
