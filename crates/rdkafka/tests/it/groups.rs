@@ -459,6 +459,19 @@ fn member_of_t_and_u(protocol: (&str, &str)) -> (TestCluster, BaseConsumer<Commi
     (cluster, consumer)
 }
 
+/// Whether the coordinator of a classic group has completed the rebalance that takes `u` away. A cooperative member gives `u` up before it
+/// joins, so its own commits cannot show that. Other groups have no such description, and pass.
+fn has_coordinator_taken_u(consumer: &BaseConsumer<CommitResults>) -> bool {
+    const ENCODED_NAME: &[u8] = b"\x00\x01u";
+    let listed = consumer.fetch_group_list(Some("g"), LONG).unwrap();
+    listed.groups().iter().all(|group| {
+        let mut assignments = group.members().iter().filter_map(|member| member.assignment());
+        let has_u =
+            assignments.any(|bytes| bytes.windows(ENCODED_NAME.len()).any(|part| part == ENCODED_NAME));
+        !has_u && !group.state().ends_with("Rebalance")
+    })
+}
+
 fn t_and_u(offset: i64) -> TopicPartitionList {
     ["t", "u"].map(|topic| (topic.to_owned(), 0, Offset::Offset(offset))).into_iter().collect()
 }
@@ -499,7 +512,8 @@ fn rdkafka_68_revoked_partition_does_not_fail_the_others() {
         let only_u: TopicPartitionList = [("u".to_owned(), 0, Offset::Offset(1))].into_iter().collect();
         assert_eventually(|| {
             _ = consumer.poll(SHORT);
-            consumer.commit(&only_u, CommitMode::Sync) == Err(KafkaError::ConsumerCommit(LOST))
+            has_coordinator_taken_u(&consumer)
+                && consumer.commit(&only_u, CommitMode::Sync) == Err(KafkaError::ConsumerCommit(LOST))
                 && consumer.commit(&only_t, CommitMode::Sync).is_ok()
         });
         assert_eq!(consumer.commit(&offsets, CommitMode::Sync), Err(KafkaError::ConsumerCommit(LOST)));
