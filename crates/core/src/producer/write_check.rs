@@ -17,6 +17,7 @@ use milena_protocol::messages::metadata_response::MetadataResponseTopic;
 
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, Target, Turn, UnsentRequest};
 use crate::error::{Error, Result};
+use crate::invariant::bug;
 use crate::network::{NodeStateChange, RequestFailure, RequestToken, Versioned};
 use crate::time::Instant;
 
@@ -122,7 +123,9 @@ impl<S> RequestManager<S> for WriteCheckManager {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, S>) {
-        let Some(mut check) = self.in_flight.remove(&completion.token) else { return };
+        let Some(mut check) = self.in_flight.remove(&completion.token) else {
+            return bug!("no write check has sent {:?}", completion.token);
+        };
 
         let result = match turn.client.decode::<MetadataRequest>(&completion, turn.now) {
             Ok(response) => match response.topics.first() {

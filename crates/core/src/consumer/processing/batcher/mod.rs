@@ -297,7 +297,10 @@ impl<P: PolledRecords> Batcher<P> {
 
     /// Splits the first piece of the queue before the record with this index. Returns false if one of the two pieces would be empty.
     fn split_front(&mut self, index: usize) -> bool {
-        let Some(batch) = self.closed.front_mut() else { return false };
+        let Some(batch) = self.closed.front_mut() else {
+            bug!("there is no closed batch to split");
+            return false;
+        };
         if index == 0 || index >= batch.records.len() {
             return false;
         }
@@ -307,7 +310,10 @@ impl<P: PolledRecords> Batcher<P> {
     }
 
     fn ranges_of_front(&mut self) -> Vec<OffsetRange> {
-        let Some(batch) = self.closed.front() else { return Vec::new() };
+        let Some(batch) = self.closed.front() else {
+            bug!("a call has no closed batch");
+            return Vec::new();
+        };
         let offset_at = |index: usize| P::offset_of(P::position_after(&batch.records[index])) - 1;
         let mut ranges = BTreeMap::new();
         let mut start = 0;
