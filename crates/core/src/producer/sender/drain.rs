@@ -10,7 +10,7 @@ use super::compression::encoding_failure;
 use super::failover::probe_unresponsive_node;
 use super::in_flight_produces::InFlightProduces;
 use super::produce_request::{DrainedBatch, send_produce_request};
-use super::readiness::has_ready_batch;
+use super::readiness::ReadinessRule;
 use super::routes::{NodeQueue, Routes};
 use super::turn::{SenderTurn, WakeTime};
 use crate::invariant::bug;
@@ -46,9 +46,8 @@ impl Drain<'_> {
 
     /// Opens the connections early, so that the first record does not have to wait for its connection after the producer id.
     fn connect_to_ready_nodes(&mut self, routes: &mut Routes) {
-        let is_urgent = self.is_urgent();
         for (node, queue) in routes.nodes_mut() {
-            if !has_ready_batch(node, queue, self.partitions, is_urgent, self.wake, &self.turn) {
+            if !self.readiness_rule(node, queue).has_ready_batch(queue, self.partitions, self.wake) {
                 continue;
             }
             let (network, now) = (&mut self.turn.client.network, self.turn.now);
@@ -65,7 +64,13 @@ impl Drain<'_> {
             probe_unresponsive_node(node, self.requests, self.wake, &mut self.turn);
             return;
         }
-        while has_ready_batch(node, queue, self.partitions, self.is_urgent(), self.wake, &self.turn) {
+
+        loop {
+            let rule = self.readiness_rule(node, queue);
+            if !rule.has_ready_batch(queue, self.partitions, self.wake) {
+                return;
+            }
+
             let (network, now) = (&mut self.turn.client.network, self.turn.now);
             // `ready` starts to connect if there is no connection.
             let accepts_request = network.ready(node, now) && network.can_send(node, now);
@@ -73,10 +78,12 @@ impl Drain<'_> {
                 self.wake.no_later_than(network.poll_delay(node, now));
                 return;
             }
+
             queue.compression.start_jobs(node, &queue.partitions, self.partitions, &mut self.turn);
             if self.awaits_compression(node, queue) {
                 return;
             }
+
             let batches = self.take_batches(node, queue);
             if batches.is_empty() {
                 return;
@@ -87,6 +94,10 @@ impl Drain<'_> {
                 return;
             }
         }
+    }
+
+    fn readiness_rule(&self, node: NodeId, queue: &NodeQueue) -> ReadinessRule {
+        ReadinessRule::new(node, queue, self.is_urgent(), &self.turn)
     }
 
     /// Whether to ignore linger.ms, because a caller waits for a close, a commit, a flush or memory (behaviour accumulator_22).

@@ -2,12 +2,16 @@
 //!
 //! One ready batch is enough for a request, which then takes the batches of the node's other partitions along, however young they are.
 
+use std::time::Duration;
+
 use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::routes::NodeQueue;
 use super::turn::{SenderTurn, WakeTime};
 use crate::network::NodeId;
+use crate::producer::partition_queue::PartitionQueue;
 use crate::producer::partition_state::{BlockReason, PartitionState, Partitions};
+use crate::producer::policy::Policy;
 use crate::time::Instant;
 use crate::work;
 
@@ -20,70 +24,93 @@ enum Readiness {
     AwaitsEvent,
 }
 
-/// Whether the node has a batch to send now. If not, `wake` gets the time when it may have one.
-///
-/// If the caller `is_urgent`, every batch is ready whatever its size and age, unless its partition is blocked.
-pub(super) fn has_ready_batch(
-    node: NodeId,
-    queue: &NodeQueue,
-    partitions: &Partitions,
+/// What makes a batch for one node ready at this moment. It changes with each request that is sent.
+pub(super) struct ReadinessRule {
+    /// Whether every batch is ready whatever its size and age, unless its partition is blocked.
     is_urgent: bool,
-    wake: &mut WakeTime,
-    turn: &SenderTurn<'_>,
-) -> bool {
-    let ready_size = ready_size_for(node, queue, turn);
-    for id in &queue.partitions {
-        let Some(partition) = partitions.expected(*id) else { continue };
-        work::count(1);
-        match check_partition(partition, ready_size, is_urgent, turn) {
-            Readiness::Ready => return true,
-            Readiness::CheckAt(at) => wake.no_later_than(at),
-            Readiness::AwaitsEvent => {}
-        }
-    }
-    false
+    /// The size at which a batch is sent before linger.ms has passed.
+    ready_size: usize,
+    linger: Duration,
+    policy: Policy,
+    now: Instant,
 }
 
-/// Finds the readiness of one partition, and sets the size at which its queue wakes the Sender.
-fn check_partition(
-    partition: &PartitionState,
-    ready_size: usize,
-    is_urgent: bool,
-    turn: &SenderTurn<'_>,
-) -> Readiness {
-    let (linger, now) = (turn.settings.linger, turn.now);
-    match partition.blocked(turn.settings.policy, now) {
-        Some(BlockReason::UntilEvent) => return Readiness::AwaitsEvent,
-        Some(BlockReason::Until(at)) => return Readiness::CheckAt(at),
-        None => {}
-    }
-    // A waiting batch takes no more records, so it has no reason to linger.
-    if !partition.waiting.is_empty() {
-        return Readiness::Ready;
-    }
-    if partition.compressing {
-        return Readiness::AwaitsEvent;
-    }
-    // Set the size before looking at the queue. In the other order, a caller could fill the batch in between and compare it with the old,
-    // larger size. It would not wake the Sender, and the full batch would wait for the rest of linger.ms.
-    partition.queue.set_wake_size(ready_size.max(BATCH_HEADER_LEN + 1));
-    let Some(oldest) = partition.queue.oldest() else {
-        // A new batch of an active partition wakes the Sender only if linger.ms is 0. Otherwise the Sender must come back by itself, at the
-        // earliest time at which the linger time of such a batch can end.
-        return if linger.is_zero() { Readiness::AwaitsEvent } else { Readiness::CheckAt(now + linger) };
-    };
-    let lingers_until = oldest + linger;
-    if is_urgent || lingers_until <= now {
-        return Readiness::Ready;
-    }
-    // `sizes` takes the lock that callers need for appending, so call it only if the queue reports a full batch.
-    if partition.queue.is_full() {
-        let sizes = partition.queue.sizes();
-        if sizes.closed || sizes.first >= ready_size {
-            return Readiness::Ready;
+impl ReadinessRule {
+    pub(super) fn new(node: NodeId, queue: &NodeQueue, is_urgent: bool, turn: &SenderTurn<'_>) -> Self {
+        Self {
+            is_urgent,
+            ready_size: ready_size_for(node, queue, turn),
+            linger: turn.settings.linger,
+            policy: turn.settings.policy,
+            now: turn.now,
         }
     }
-    Readiness::CheckAt(lingers_until)
+
+    /// Whether the node has a batch to send now. If not, `wake` gets the time when it may have one.
+    pub(super) fn has_ready_batch(
+        &self,
+        queue: &NodeQueue,
+        partitions: &Partitions,
+        wake: &mut WakeTime,
+    ) -> bool {
+        for id in &queue.partitions {
+            let Some(partition) = partitions.expected(*id) else { continue };
+            work::count(1);
+            match self.check_partition(partition) {
+                Readiness::Ready => return true,
+                Readiness::CheckAt(at) => wake.no_later_than(at),
+                Readiness::AwaitsEvent => {}
+            }
+        }
+        false
+    }
+
+    fn check_partition(&self, partition: &PartitionState) -> Readiness {
+        match partition.blocked(self.policy, self.now) {
+            Some(BlockReason::UntilEvent) => return Readiness::AwaitsEvent,
+            Some(BlockReason::Until(at)) => return Readiness::CheckAt(at),
+            None => {}
+        }
+
+        // A waiting batch takes no more records, so it has no reason to linger.
+        if !partition.waiting.is_empty() {
+            return Readiness::Ready;
+        }
+        if partition.compressing {
+            return Readiness::AwaitsEvent;
+        }
+        self.check_queue(&partition.queue)
+    }
+
+    /// Finds the readiness of the queued batches, and tells the callers when they must wake the Sender.
+    fn check_queue(&self, queue: &PartitionQueue) -> Readiness {
+        // Set the size before looking at the queue. In the other order, a caller could fill the batch in between and compare it with the old,
+        // larger size. It would not wake the Sender, and the full batch would wait for the rest of linger.ms.
+        queue.set_wake_size(self.ready_size.max(BATCH_HEADER_LEN + 1));
+
+        let Some(oldest) = queue.oldest() else {
+            // A new batch of an active partition wakes the Sender only if linger.ms is 0. Otherwise the Sender must come back by itself, at
+            // the earliest time at which the linger time of such a batch can end.
+            if self.linger.is_zero() {
+                return Readiness::AwaitsEvent;
+            }
+            return Readiness::CheckAt(self.now + self.linger);
+        };
+
+        let lingers_until = oldest + self.linger;
+        if self.is_urgent || lingers_until <= self.now {
+            return Readiness::Ready;
+        }
+
+        // `sizes` takes the lock that callers need for appending, so call it only if the queue reports a full batch.
+        if queue.is_full() {
+            let sizes = queue.sizes();
+            if sizes.closed || sizes.first >= self.ready_size {
+                return Readiness::Ready;
+            }
+        }
+        Readiness::CheckAt(lingers_until)
+    }
 }
 
 /// The size at which a batch for this node is sent before linger.ms has passed.
