@@ -221,6 +221,17 @@ impl ProducerConfig {
         }
     }
 
+    /// The time after which the Sender wants to send a batch, so that the batch really waits for about linger.ms (behaviour
+    /// accumulator_75).
+    ///
+    /// The driver's timer counts whole milliseconds, and rounds both its deadline and its sleep up. So it fires between 0 and 2 ms late,
+    /// and a linger time of 5 ms would take 6 ms on average. The result is never zero for a linger time of 1 ms, because zero would send
+    /// each record at once.
+    pub(crate) fn aimed_linger(&self) -> Duration {
+        const MEAN_TIMER_DELAY: Duration = Duration::from_millis(1);
+        self.linger - MEAN_TIMER_DELAY.min(self.linger / 2)
+    }
+
     /// The compression level of the selected codec (KIP-390). `None` for its default.
     #[must_use]
     pub fn compression_level(&self) -> Option<i32> {

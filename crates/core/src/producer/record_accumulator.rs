@@ -75,7 +75,7 @@ impl RecordAccumulator {
             sticky_size: if config.partitioner_round_robin { 0 } else { config.batch_size },
             max_request_size: config.max_request_size,
             max_record_size: config.max_request_size.min(config.buffer_memory),
-            linger: config.linger,
+            linger: config.aimed_linger(),
             ignore_keys: config.partitioner_ignore_keys || config.partitioner_round_robin,
             key_partitioner: config.key_partitioner,
             queues: Mutex::new(AllQueues::new(config, owner_of(&pool), seed)),

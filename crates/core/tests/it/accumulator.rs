@@ -15,10 +15,11 @@ use milena_protocol::{ApiKey, ErrorCode};
 use crate::support::producer::{Fault, Produced, Test, config};
 use crate::support::{ms, secs};
 
-const LINGER: Duration = ms(50);
+/// The time for which a batch lingers in virtual time, where the timer is exact (accumulator_75).
+const LINGER: Duration = ms(49);
 
 fn lingering() -> ProducerConfig {
-    ProducerConfig { linger: LINGER, ..config() }
+    ProducerConfig { linger: ms(50), ..config() }
 }
 
 /// A value of this size.
@@ -48,6 +49,15 @@ fn accumulator_22_batch_is_ready_after_linger_ms() {
     let _delivery = test.send(0, "b");
     assert_eq!(until_sent(&mut test), LINGER - ms(10));
     assert_eq!(test.values(0), ["a", "b"]);
+}
+
+#[test]
+fn accumulator_75_linger_timer_is_aimed_early_but_never_turned_off() {
+    for (setting, aimed_micros) in [(0, 0), (1, 500), (2, 1_000), (5, 4_000), (100, 99_000)] {
+        let mut test = Test::warm(ProducerConfig { linger: ms(setting), ..config() }, 1, &[1]);
+        let _delivery = test.send(0, "a");
+        assert_eq!(until_sent(&mut test), Duration::from_micros(aimed_micros), "linger.ms={setting}");
+    }
 }
 
 #[test]

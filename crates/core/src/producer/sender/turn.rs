@@ -22,6 +22,7 @@ use crate::time::Instant;
 pub(super) struct SenderSettings {
     pub(super) acks: Acks,
     pub(super) policy: Policy,
+    /// See [`ProducerConfig::aimed_linger`].
     pub(super) linger: Duration,
     pub(super) batch_size: usize,
     pub(super) max_request_size: usize,
@@ -42,7 +43,7 @@ impl SenderSettings {
         Self {
             acks: config.acks,
             policy: Policy::new(config),
-            linger: config.linger,
+            linger: config.aimed_linger(),
             batch_size: config.batch_size,
             max_request_size: config.max_request_size,
             limits: SizeLimits::new(config),
