@@ -6,6 +6,7 @@
 //!
 //! To learn whether a record is written once, twice or never, start with `batch_state.rs`, which has that whole decision.
 
+mod arrivals;
 mod batch_state;
 mod buffer_pool;
 mod completion;

@@ -368,6 +368,8 @@ impl PartitionQueue {
         if empty {
             state.listed = false;
             state.full = VecDeque::new();
+            // The Sender no longer updates this hint, and the next batch must wake it if it is full before the Sender has seen it.
+            self.set_wake_size(self.batch_size);
         }
         empty
     }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use milena_protocol::records::BATCH_HEADER_LEN;
 
+use super::arrivals::Arrivals;
 use super::buffer_pool::{BufferPool, MemoryWait, QueueId, Reservation};
 use super::completion::{AllComplete, IncompleteBatches, Outcome};
 use super::open_batch::{AppendClock, OpenBatch};
@@ -55,9 +56,7 @@ pub struct RecordAccumulator {
     incomplete: Arc<IncompleteBatches>,
     /// Locked only for the first record of a partition, and for the first one with a new snapshot of a topic.
     queues: Mutex<AllQueues>,
-    /// Queues that have become non-empty since the Sender last took this list. Each queue is listed at most
-    /// once.
-    active: Mutex<Vec<Arc<PartitionQueue>>>,
+    arrivals: Arrivals,
     /// The number of running flushes. During a flush, batches are sent without waiting for linger.ms.
     flushing: AtomicUsize,
     /// Whether new records are refused. Checked under a partition's lock, so that no record is appended after
@@ -82,7 +81,7 @@ impl RecordAccumulator {
             pool,
             signal,
             incomplete: Arc::default(),
-            active: Mutex::default(),
+            arrivals: Arrivals::new(config.aimed_linger()),
             flushing: AtomicUsize::new(0),
             refusing: AtomicBool::new(false),
             refusal: Mutex::new(None),
@@ -264,9 +263,8 @@ impl RecordAccumulator {
         }
     }
 
-    /// Takes the queues that have become non-empty, in that order.
-    pub(crate) fn take_active(&self, into: &mut Vec<Arc<PartitionQueue>>) {
-        into.append(&mut self.active.lock());
+    pub(super) fn arrivals(&self) -> &Arrivals {
+        &self.arrivals
     }
 
     /// See [`AllQueues::free_topics`].
@@ -411,12 +409,11 @@ impl RecordAccumulator {
     ) -> bool {
         let completer = self.incomplete.open(Arc::clone(&queue.topic), queue.partition);
         let batch = OpenBatch::new(memory, &self.pool, completer, now);
-        let to_list = queue.open(state, batch);
-        if to_list {
-            self.active.lock().push(Arc::clone(queue));
-        }
-        // The Sender checks a listed queue within linger.ms, which is early enough for the new batch.
-        to_list || self.linger.is_zero() || self.is_awaited()
+        let is_arrival = queue.open(state, batch);
+
+        // The Sender checks an active queue within linger.ms, which is early enough for the new batch.
+        let would_be_late = is_arrival && self.arrivals.add(queue, now);
+        would_be_late || self.linger.is_zero() || self.is_awaited()
     }
 
     /// Whether a caller waits for a flush or for memory, so that a new batch must not linger (behaviour accumulator_22).

@@ -37,9 +37,10 @@ impl ActivePartitions {
         &mut self,
         accumulator: &RecordAccumulator,
         partitions: &mut Partitions,
+        now: Instant,
         mut on_arrival: impl FnMut(&PartitionQueue),
     ) {
-        accumulator.take_active(&mut self.arrivals);
+        accumulator.arrivals().take(&mut self.arrivals, now);
         for queue in self.arrivals.drain(..) {
             on_arrival(&queue);
             self.ids.push(queue.id);

@@ -22,7 +22,7 @@
 //! * Every record gets a result. A record that no response completes fails after delivery.timeout.ms, with its transaction, or when the
 //!   producer fails or is dropped.
 //! * Each attempt ends once. If the Sender has stopped waiting for a response, it ignores that response when it arrives.
-//! * No batch is overlooked. Callers do not wake the Sender for every batch of an active partition, so a step that leaves a batch for later
+//! * No batch is overlooked. Callers do not wake the Sender for every batch, so a step that leaves a batch for later
 //!   must either ask for a turn ([`WakeTime`]) or wait for an event that causes one, such as a response.
 //! * A turn looks only at the active partitions, unless the producer has failed or its cluster was replaced. To be deterministic, it goes
 //!   through nodes by id, and through partitions in the order in which they became active.
@@ -111,12 +111,13 @@ impl RequestManager<ProducerState> for Sender {
         self.steer_new_records(turn);
         let wake_at = self.send_ready_batches(turn);
         self.release_idle_partitions(turn);
-        if self.active.ids().is_empty() {
-            // The next record wakes the Sender.
+
+        let wanted_at = if self.active.ids().is_empty() {
             self.cleanup.free_buffers_at()
         } else {
             wake_at.min(self.expiry.next_check_at())
-        }
+        };
+        self.accumulator.arrivals().plan_turn(wanted_at)
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ProducerTurn<'_>) {
@@ -215,7 +216,7 @@ impl Sender {
 
     /// Activates the partitions that have got their first record since the last turn.
     fn take_arrivals(&mut self, now: Instant) {
-        self.active.take_arrivals(&self.accumulator, &mut self.partitions, |queue| {
+        self.active.take_arrivals(&self.accumulator, &mut self.partitions, now, |queue| {
             self.expiry.watch_queue(queue, &self.settings, now);
         });
     }
