@@ -126,6 +126,7 @@ fn run(seed: u64) {
     let config = chaotic_config(&mut rng);
     let delivery_timeout = config.delivery_timeout;
     let mut test = Test::seeded(config, BROKERS, &LEADERS, seed);
+    test.harness.job_times = (0..3).map(|_| ms([0, 1, 20][rng.random_range(0..3)])).collect();
     let topic = test.topic();
     let mut sent: Vec<Sent> = Vec::new();
     for _ in 0..rng.random_range(10..120) {

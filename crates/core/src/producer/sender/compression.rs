@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use milena_protocol::records::{Compression, RecordsError};
+use milena_protocol::records::RecordsError;
 
 use super::expiry::BatchExpiry;
 use super::turn::{SenderSettings, SenderTurn};
@@ -54,9 +54,6 @@ impl NodeCompression {
         turn: &mut SenderTurn<'_>,
     ) {
         let settings = turn.settings;
-        if settings.compression == Compression::None {
-            return;
-        }
         let limit = settings.limits.sent_batch(turn.client.network.sizes(node));
         let mut job = CompressionJob::new(node);
         for _ in 0..ids.len() {

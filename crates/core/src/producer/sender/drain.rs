@@ -79,7 +79,7 @@ impl Drain<'_> {
                 return;
             }
 
-            queue.compression.start_jobs(node, &queue.partitions, self.partitions, &mut self.turn);
+            self.start_compression(node, queue, &rule);
             if self.awaits_compression(node, queue) {
                 return;
             }
@@ -115,6 +115,17 @@ impl Drain<'_> {
         let has_batches =
             partitions.any(|partition| !partition.waiting.is_empty() || partition.queue.oldest().is_some());
         queue.availability.observe(has_batches, accepts_requests, self.turn.now);
+    }
+
+    /// Starts to compress the node's queued batches if one of them is ready (behaviour accumulator_77).
+    ///
+    /// A batch that is compressed already is no reason for that, although it is ready. Otherwise each finished job would start another one
+    /// for the few records that have arrived meanwhile, and these would never linger.
+    fn start_compression(&mut self, node: NodeId, queue: &mut NodeQueue, rule: &ReadinessRule) {
+        let is_compressed = self.turn.settings.compression != Compression::None;
+        if is_compressed && rule.has_ready_queued_batch(queue, self.partitions) {
+            queue.compression.start_jobs(node, &queue.partitions, self.partitions, &mut self.turn);
+        }
     }
 
     /// Whether the next request waits for the batches that are still being compressed (behaviour accumulator_73).

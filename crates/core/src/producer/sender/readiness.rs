@@ -65,6 +65,18 @@ impl ReadinessRule {
         false
     }
 
+    /// Whether a batch that is still queued is ready in its own right, and would not merely be taken along by a request.
+    pub(super) fn has_ready_queued_batch(&self, queue: &NodeQueue, partitions: &Partitions) -> bool {
+        for id in &queue.partitions {
+            let Some(partition) = partitions.expected(*id) else { continue };
+            work::count(1);
+            if partition.waiting.is_empty() && matches!(self.check_partition(partition), Readiness::Ready) {
+                return true;
+            }
+        }
+        false
+    }
+
     fn check_partition(&self, partition: &PartitionState) -> Readiness {
         match partition.blocked(self.policy, self.now) {
             Some(BlockReason::UntilEvent) => return Readiness::AwaitsEvent,

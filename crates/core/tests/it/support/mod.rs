@@ -77,6 +77,10 @@ pub struct Harness<E> {
     pub downlink_rate: Option<usize>,
     /// A proxy closes the connection instead of passing on a larger response.
     pub downlink_closes_above: Option<usize>,
+    /// How long a job takes. Successive jobs take these times in turn, so that one can overtake another.
+    pub job_times: Vec<Duration>,
+    /// The number of jobs so far.
+    pub jobs: usize,
     pub now: Instant,
     events: BTreeMap<(Instant, u64), Event>,
     scheduled: u64,
@@ -95,6 +99,8 @@ impl<E: Engine> Harness<E> {
             uplink: Uplink::default(),
             downlink_rate: None,
             downlink_closes_above: None,
+            job_times: vec![Duration::ZERO],
+            jobs: 0,
             now: START,
             events: BTreeMap::new(),
             scheduled: 0,
@@ -243,7 +249,9 @@ impl<E: Engine> Harness<E> {
             }
             Command::Run(mut job) => {
                 job.run();
-                self.schedule(Duration::ZERO, Event::JobEnded(job));
+                let time = self.job_times[self.jobs % self.job_times.len()];
+                self.jobs += 1;
+                self.schedule(time, Event::JobEnded(job));
             }
         }
     }
