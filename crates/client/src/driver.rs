@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_core::authentication::SaslCommand;
-use milena_core::engine::{Command, Engine, Event};
+use milena_core::engine::{Command, Engine, Event, Job};
 use milena_core::network::{ConnectionId, NodeId};
 use milena_core::signal::Signal;
 use milena_core::time::Instant;
@@ -34,6 +34,10 @@ use crate::transport::{ChannelBuilder, Connector};
 const EVENT_QUEUE: usize = 1024;
 /// The maximum number of events that the engine handles before it runs its next turn.
 const EVENTS_PER_TURN: usize = 256;
+
+/// How much time the driver may spend on jobs itself between two waits, during which its connections neither read nor write. Handing a job
+/// to another thread costs more CPU time than compressing a few records does. If the jobs grow, they move to other threads by themselves.
+const INLINE_TIME_MAX: Duration = Duration::from_micros(500);
 
 /// If the driver wakes this long after its last turn, the process may have been stopped or busy, and its connections
 /// could not read either.
@@ -131,6 +135,8 @@ struct Driver<E, C> {
     report: mpsc::Sender<Event>,
     /// Limits the number of compression jobs that run at the same time to the number of processors.
     codecs: Arc<Semaphore>,
+    /// What remains of [`INLINE_TIME_MAX`] until the driver waits again.
+    inline_time_left: Duration,
     /// Events that the driver itself has created while it ran commands.
     found: Vec<Event>,
 }
@@ -164,6 +170,11 @@ fn spawn_task(machine: &Machine, task: impl Future<Output = ()> + Send + 'static
     machine.spawn(&tokio::runtime::Handle::current(), task).abort_handle()
 }
 
+/// A panic in a codec fails only its batch. The job contains the error.
+fn run_catching_panics(job: &mut dyn Job) {
+    let _ = catch_unwind(AssertUnwindSafe(|| job.run()));
+}
+
 impl<E: Engine, C: Connector> Driver<E, C> {
     fn new(
         engine: E,
@@ -184,6 +195,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             events,
             report,
             codecs,
+            inline_time_left: Duration::ZERO,
             found: Vec::new(),
         }
     }
@@ -233,6 +245,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 yield_now().await;
             }
             self.wait(now, self.engine.next_timeout()).await;
+            self.inline_time_left = INLINE_TIME_MAX;
         }
     }
 
@@ -293,23 +306,34 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             }
             Command::Sasl { connection, command } => self.continue_login(connection, command),
             Command::Close { connection } => drop(self.connections.remove(&connection)),
-            Command::Run(mut job) => {
-                let (report, codecs) = (self.report.clone(), Arc::clone(&self.codecs));
-                let machine = self.clock.machine.clone();
-                spawn_task(&self.clock.machine, async move {
-                    let _permit = codecs.acquire_owned().await;
-                    let ended = machine.run_blocking(move || {
-                        // A panic in a codec fails only this batch. The job contains the error.
-                        let _ = catch_unwind(AssertUnwindSafe(|| job.run()));
-                        job
-                    });
-                    if let Some(job) = ended.await {
-                        // Ignore the error: the driver may have ended.
-                        let _ = report.send(Event::JobEnded(job)).await;
-                    }
-                });
-            }
+            Command::Run(job) => self.run_job(job),
         }
+    }
+
+    /// Runs a job at once if it fits into the time that is left for that, and otherwise on another thread.
+    fn run_job(&mut self, mut job: Box<dyn Job>) {
+        let expected_time = job.expected_time();
+        if expected_time < self.inline_time_left && self.clock.machine.allows_inline_jobs() {
+            self.inline_time_left -= expected_time;
+            run_catching_panics(&mut *job);
+            self.found.push(Event::JobEnded(job));
+            return;
+        }
+
+        let report = self.report.clone();
+        let codecs = Arc::clone(&self.codecs);
+        let machine = self.clock.machine.clone();
+        spawn_task(&self.clock.machine, async move {
+            let _permit = codecs.acquire_owned().await;
+            let ended = machine.run_blocking(move || {
+                run_catching_panics(&mut *job);
+                job
+            });
+            if let Some(job) = ended.await {
+                // Ignore the error: the driver may have ended.
+                let _ = report.send(Event::JobEnded(job)).await;
+            }
+        });
     }
 
     fn transmit(&mut self, connection: ConnectionId, outgoing: Outgoing) {

@@ -66,6 +66,16 @@ impl Machine {
         std::thread::available_parallelism().map_or(1, NonZero::get)
     }
 
+    /// Whether the driver may run short jobs itself. Most jobs of a simulation are short, so it often says no. They then take a random time
+    /// and overtake each other, as large ones do.
+    pub(crate) fn allows_inline_jobs(&self) -> bool {
+        #[cfg(feature = "simulation")]
+        if let Some(world) = &self.world {
+            return world.random().is_multiple_of(2);
+        }
+        true
+    }
+
     /// Starts a task on `runtime`.
     pub(crate) fn spawn<T: Send + 'static>(
         &self,

@@ -8,6 +8,7 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::frame::Frame;
@@ -143,10 +144,16 @@ pub enum Event {
     JobEnded(Box<dyn Job>),
 }
 
-/// Work that takes too long for the driver thread, for example a compression. The engine that has created the job knows its type.
+/// Work that may take too long for the driver thread, for example a compression. The engine that has created the job knows its type.
 pub trait Job: Any + Debug + Send {
     /// Does the work, on any thread.
     fn run(&mut self);
+
+    /// A rough estimate of the time that `run` takes. The driver runs a very short job itself, because that is cheaper than waking
+    /// another thread and being woken by it. The default is for jobs that may block.
+    fn expected_time(&self) -> Duration {
+        Duration::MAX
+    }
 }
 
 /// The state machine of a client.

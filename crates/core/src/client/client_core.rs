@@ -57,6 +57,10 @@ impl Job for OwnedJob {
     fn run(&mut self) {
         self.job.run();
     }
+
+    fn expected_time(&self) -> Duration {
+        self.job.expected_time()
+    }
 }
 
 impl ClientCore {

@@ -1,6 +1,7 @@
-//! Compresses batches on a separate thread, so that the driver is not blocked.
+//! Compresses batches in a job, which can run on a separate thread so that the driver is not blocked.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use milena_protocol::records::{BatchBuilder, CompressedBatch, Compression, RecordsError};
 
@@ -38,6 +39,13 @@ impl Job for CompressionJob {
             let _ = catch_unwind(AssertUnwindSafe(|| batch.run()));
         }
     }
+
+    fn expected_time(&self) -> Duration {
+        self.batches
+            .iter()
+            .map(BatchCompression::expected_time)
+            .fold(Duration::ZERO, Duration::saturating_add)
+    }
 }
 
 /// A batch with its codec. Dropping it fails the batch's records.
@@ -72,6 +80,17 @@ impl BatchCompression {
             Stage::Done(Ok(batch)) => batch.len(),
             Stage::Done(Err(_)) | Stage::Lost => 0,
         }
+    }
+
+    /// Estimates the time for compressing JSON. A small batch counts as 1 KiB, because the codec must reset its tables for each one.
+    fn expected_time(&self) -> Duration {
+        let micros_per_kib = match self.codec {
+            Compression::None | Compression::Lz4 | Compression::Snappy => 4,
+            // The high levels of zstd are up to a hundred times slower than its default.
+            Compression::Zstd if self.level.is_some_and(|level| level > 9) => return Duration::MAX,
+            Compression::Zstd | Compression::Gzip => 30,
+        };
+        Duration::from_micros(micros_per_kib * self.size().div_ceil(1 << 10) as u64)
     }
 
     /// Compresses the batch. Does nothing if it was already compressed.
