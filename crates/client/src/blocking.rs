@@ -5,7 +5,7 @@
 //! use std::time::Duration;
 //!
 //! let producer = blocking::Producer::builder("localhost:9092").build()?;
-//! let placed = producer.send(Record::to("orders").value("created"))?.wait()?;
+//! let placed = producer.send_and_wait(Record::to("orders").value("created"))?;
 //! println!("{}-{} at {:?}", placed.topic, placed.partition, placed.offset);
 //! producer.close(Duration::from_secs(10))?;
 //! # Ok::<_, milena::Error>(())
@@ -67,6 +67,14 @@ impl Producer {
     /// Returns a builder with Kafka's defaults.
     pub fn builder(cluster: impl Into<ClientConfig>) -> ProducerBuilder<Self> {
         ProducerBuilder::new(cluster.into())
+    }
+
+    /// Sends a record without lingering, and blocks until the broker has acknowledged it.
+    ///
+    /// # Errors
+    /// Like [`Producer::send_and_wait`](crate::Producer::send_and_wait).
+    pub fn send_and_wait(&self, record: Record<'_>) -> Result<RecordMetadata> {
+        wait(self.0.send_and_wait(record))
     }
 
     /// Queues a record. Blocks while the topic's metadata is missing or the buffer is full, for at most

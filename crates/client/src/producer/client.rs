@@ -10,7 +10,7 @@ use milena_core::metrics::SensorId;
 use milena_core::producer::{
     Append, AppendError, MemoryWait, PoolClosed, ProducerShared, Reservation, Undelivered,
 };
-use milena_core::record::Record;
+use milena_core::record::{Record, RecordMetadata};
 use milena_core::time::Instant;
 use milena_metrics::Metrics;
 use milena_protocol::records::Headers;
@@ -33,13 +33,14 @@ use crate::process::fork_error;
 /// use std::time::Duration;
 ///
 /// let producer = Producer::builder("localhost:9092").build()?;
-/// let delivery = producer.send(Record::to("orders").key("42").value("created")).await?; // queued
-/// let placed = delivery.await?; // acknowledged
+/// let placed = producer.send_and_wait(Record::to("orders").key("42").value("created")).await?;
 /// println!("{}-{} at {:?}", placed.topic, placed.partition, placed.offset);
 /// producer.close(Duration::from_secs(10)).await?;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// To send many records from one task, queue them with [`send`](Self::send) and await their deliveries later.
 ///
 /// Cloning is cheap, and all clones are the same producer. When the last clone is dropped, the producer closes in the background.
 /// It still sends the queued records within delivery.timeout.ms, unless the process ends before. Call [`close`](Self::close) to
@@ -116,7 +117,33 @@ impl Producer {
         Self { max_record_size: usize::MAX, ..self.clone() }
     }
 
+    /// Sends a record without lingering, and returns its partition and offset when the broker has acknowledged it.
+    ///
+    /// Use this where a task cannot continue without the acknowledgement, as in the handler of an HTTP request. If the record's broker is
+    /// idle, the record is sent at once. If a request is in flight, the record waits for the response, but no longer than one from
+    /// [`send`](Self::send) would. So concurrent callers still share batches and requests.
+    ///
+    /// Dropping this future, for example after a timeout, does not cancel a record that is queued already. That record may still be written,
+    /// and if it fails, [`close`](Self::close) returns its error.
+    ///
+    /// franz-go: `ProduceSync`. Java's `send(record).get()` always waits for linger.ms.
+    ///
+    /// # Errors
+    /// The record was not queued, or not delivered. [`Error::maybe_written`] says whether a broker may have it nevertheless.
+    pub async fn send_and_wait(&self, record: Record<'_>) -> Result<RecordMetadata> {
+        let delivery = self.send(record).await?;
+        self.wait_without_linger(delivery).await
+    }
+
+    pub(super) async fn wait_without_linger(&self, delivery: Delivery) -> Result<RecordMetadata> {
+        self.shared.accumulator().end_linger(&delivery.queued);
+        delivery.await
+    }
+
     /// Queues a record, and returns a future of its delivery. Copies the record's bytes.
+    ///
+    /// The record's batch waits for more records for up to linger.ms, even if you await the delivery at once. In that case, use
+    /// [`send_and_wait`](Self::send_and_wait).
     ///
     /// This rarely waits: only while the topic's metadata is missing or buffer.memory is full, and for at most max.block.ms. If
     /// this future is dropped before it completes, the record is not queued.

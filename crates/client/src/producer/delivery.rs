@@ -36,7 +36,7 @@ use crate::process::{Process, fork_error};
 #[derive(Debug)]
 #[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in `Deliveries`"]
 pub struct Delivery {
-    queued: producer::Delivery,
+    pub(super) queued: producer::Delivery,
     process: Process,
 }
 

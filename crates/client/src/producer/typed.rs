@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::slice;
 
 use bytes::Bytes;
-use milena_core::record::{Header, Record, RecordBuf};
+use milena_core::record::{Header, Record, RecordBuf, RecordMetadata};
 
 use super::client::Producer;
 use super::delivery::Delivery;
@@ -103,7 +103,7 @@ impl Serialized {
 /// }
 ///
 /// let producer = producer.typed(Text);
-/// producer.send(Record::to("temperatures").key("Lisbon"), &21.5).await?.await?;
+/// producer.send_and_wait(Record::to("temperatures").key("Lisbon"), &21.5).await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -193,6 +193,52 @@ impl<V, K> TypedProducer<V, K> {
         let sent = self.send_parts(Record { value: None, ..record.key(&parts[0].bytes) }, &parts).await;
         keep_buffers(parts);
         sent
+    }
+
+    /// Like [`Producer::send_and_wait`], with `value` instead of the record's value.
+    ///
+    /// # Errors
+    /// An error of [`send`](Self::send), or of the record's delivery.
+    pub async fn send_and_wait<T: ?Sized>(&self, record: Record<'_>, value: &T) -> Result<RecordMetadata>
+    where
+        V: Serializer<T>,
+    {
+        let delivery = self.send(record, value).await?;
+        self.producer.wait_without_linger(delivery).await
+    }
+
+    /// Like [`send_and_wait`](Self::send_and_wait), but with `key` instead of the record's key.
+    ///
+    /// # Errors
+    /// The same as there.
+    pub async fn send_with_key_and_wait<Q: ?Sized, T: ?Sized>(
+        &self,
+        record: Record<'_>,
+        key: &Q,
+        value: &T,
+    ) -> Result<RecordMetadata>
+    where
+        K: Serializer<Q>,
+        V: Serializer<T>,
+    {
+        let delivery = self.send_with_key(record, key, value).await?;
+        self.producer.wait_without_linger(delivery).await
+    }
+
+    /// Like [`send_and_wait`](Self::send_and_wait), for a [tombstone](Self::send_tombstone).
+    ///
+    /// # Errors
+    /// The same as there.
+    pub async fn send_tombstone_and_wait<Q: ?Sized>(
+        &self,
+        record: Record<'_>,
+        key: &Q,
+    ) -> Result<RecordMetadata>
+    where
+        K: Serializer<Q>,
+    {
+        let delivery = self.send_tombstone(record, key).await?;
+        self.producer.wait_without_linger(delivery).await
     }
 
     async fn send_parts(&self, record: Record<'_>, parts: &[Serialized; 2]) -> Result<Delivery> {

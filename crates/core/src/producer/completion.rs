@@ -207,6 +207,11 @@ impl Delivery {
         self.completion.partition()
     }
 
+    /// The batch that the record was appended to.
+    pub(super) fn batch(&self) -> &Arc<BatchCompletion> {
+        &self.completion
+    }
+
     /// How often the record was sent. 0 while it waits in the producer's queue. More than 1 after a retry. A record that failed with 0
     /// attempts is certainly not in the log.
     pub fn attempts(&self) -> u32 {

@@ -10,6 +10,7 @@ use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::BuiltInPartitioner;
 use super::buffer_pool::{BufferPool, QueueId};
+use super::completion::BatchCompletion;
 use super::open_batch::{AppendClock, Cut, OpenBatch};
 use super::size_limits::{BatchLimit, Room};
 use crate::record::Record;
@@ -51,6 +52,10 @@ struct Hints {
     /// The batch size at which to wake the Sender. The Sender sets it: larger while the partition's broker is
     /// busy.
     wake_size: AtomicUsize,
+    /// Whether a caller waits for the open batch, and has asked that it does not linger.
+    is_awaited: AtomicBool,
+    /// Whether an awaited batch would have to wait for its broker anyway, so that it need not wake the Sender. The Sender sets it.
+    is_leader_busy: AtomicBool,
 }
 
 /// Invariant: the batches in `full` are sorted by age, and all are older than `open`.
@@ -131,6 +136,8 @@ impl PartitionQueue {
             oldest: AtomicU64::new(u64::MAX),
             full: AtomicBool::new(false),
             wake_size: AtomicUsize::new(batch_size),
+            is_awaited: AtomicBool::new(false),
+            is_leader_busy: AtomicBool::new(false),
         };
         Self {
             state: Mutex::new(state),
@@ -179,6 +186,7 @@ impl PartitionQueue {
             batch.note_appends(&self.clock, now);
             state.full.push_back(batch);
             self.hints.full.store(true, Ordering::Relaxed);
+            self.hints.is_awaited.store(false, Ordering::Relaxed);
         }
     }
 
@@ -255,6 +263,34 @@ impl PartitionQueue {
     pub(crate) fn set_wake_size(&self, bytes: usize) {
         if self.hints.wake_size.load(Ordering::Relaxed) != bytes {
             self.hints.wake_size.store(bytes, Ordering::SeqCst);
+        }
+    }
+
+    /// Marks the open batch as awaited, if it is `batch`. Returns whether the caller must wake the Sender.
+    ///
+    /// Any other batch is closed or was taken already, so it does not linger.
+    pub(super) fn mark_awaited(&self, batch: &Arc<BatchCompletion>) -> bool {
+        let state = self.state.lock();
+        let is_open = state.open.as_ref().is_some_and(|open| Arc::ptr_eq(open.completer.completion(), batch));
+        if !is_open {
+            return false;
+        }
+
+        // Sequentially consistent: either the Sender sees the mark, or this thread sees that the leader is no longer busy.
+        let was_awaited = self.hints.is_awaited.swap(true, Ordering::SeqCst);
+        !was_awaited && !self.hints.is_leader_busy.load(Ordering::SeqCst)
+    }
+
+    /// Whether the open batch is [awaited](Self::mark_awaited).
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.hints.is_awaited.load(Ordering::SeqCst)
+    }
+
+    /// Sets whether the partition's leader is busy, which promises another turn when that ends. The Sender must call
+    /// [`is_awaited`](Self::is_awaited) afterwards: a caller may still have seen the old value.
+    pub(crate) fn set_leader_busy(&self, is_busy: bool) {
+        if self.hints.is_leader_busy.load(Ordering::Relaxed) != is_busy {
+            self.hints.is_leader_busy.store(is_busy, Ordering::SeqCst);
         }
     }
 
@@ -336,6 +372,9 @@ impl PartitionQueue {
             self.is_oldest_closed(state) || next.is_some_and(|next| next.builder.len() >= self.batch_size);
         self.hints.oldest.store(oldest, Ordering::Relaxed);
         self.hints.full.store(full, Ordering::Relaxed);
+        if state.open.is_none() {
+            self.hints.is_awaited.store(false, Ordering::Relaxed);
+        }
     }
 
     /// Takes the oldest records if they have waited for `timeout`. Otherwise returns when to ask again.
@@ -368,8 +407,9 @@ impl PartitionQueue {
         if empty {
             state.listed = false;
             state.full = VecDeque::new();
-            // The Sender no longer updates this hint, and the next batch must wake it if it is full before the Sender has seen it.
+            // The Sender no longer updates these hints. The next batch must wake it if it is full or awaited before the Sender has seen it.
             self.set_wake_size(self.batch_size);
+            self.set_leader_busy(false);
         }
         empty
     }

@@ -54,7 +54,7 @@ pub struct RecordAccumulator {
     pool: Arc<BufferPool>,
     signal: Arc<Signal>,
     incomplete: Arc<IncompleteBatches>,
-    /// Locked only for the first record of a partition, and for the first one with a new snapshot of a topic.
+    /// An append locks it only for the first record of a partition, and for the first one with a new snapshot of a topic.
     queues: Mutex<AllQueues>,
     arrivals: Arrivals,
     /// The number of running flushes. During a flush, batches are sent without waiting for linger.ms.
@@ -158,11 +158,20 @@ impl RecordAccumulator {
         Some(Delivery::new(completion, appended.index, timestamp))
     }
 
+    /// Ends the linger time of the batch with this record, because its caller now waits for the result (behaviour accumulator_78).
+    pub fn end_linger(&self, delivery: &Delivery) {
+        let batch = delivery.batch();
+        let queue = self.queues.lock().known_queue(batch.topic(), batch.partition());
+        if queue.is_some_and(|queue| queue.mark_awaited(batch)) {
+            self.signal.notify();
+        }
+    }
+
     /// Returns a future that waits until all queued records are delivered or have failed. Until then, batches
     /// do not wait for linger.ms.
     pub fn flush(self: &Arc<Self>) -> Flush {
         self.flushing.fetch_add(1, Ordering::AcqRel);
-        // See `is_awaited`.
+        // See `is_urgent`.
         fence(Ordering::SeqCst);
         let batches = AllComplete::new(self.incomplete.snapshot());
         self.signal.notify();
@@ -335,7 +344,7 @@ impl RecordAccumulator {
                 let Some(memory) = memory else {
                     drop(state);
                     let wait = self.pool.wait(self.pool.charge_for(least), queue.id, sticky);
-                    // See `is_awaited`.
+                    // See `is_urgent`.
                     fence(Ordering::SeqCst);
                     self.signal.notify();
                     return Ok(Append::NeedsMemory(wait));
@@ -413,14 +422,14 @@ impl RecordAccumulator {
 
         // The Sender checks an active queue within linger.ms, which is early enough for the new batch.
         let would_be_late = is_arrival && self.arrivals.add(queue, now);
-        would_be_late || self.linger.is_zero() || self.is_awaited()
+        would_be_late || self.linger.is_zero() || self.is_urgent()
     }
 
     /// Whether a caller waits for a flush or for memory, so that a new batch must not linger (behaviour accumulator_22).
     ///
     /// That caller has woken the Sender, but perhaps before the batch was in its queue. With a fence on both sides, either the Sender
     /// has seen the batch, or this thread sees the caller.
-    fn is_awaited(&self) -> bool {
+    fn is_urgent(&self) -> bool {
         fence(Ordering::SeqCst);
         self.is_flushing() || self.pool.has_waiters()
     }

@@ -99,6 +99,12 @@ impl AllQueues {
         self.topics.get(name)
     }
 
+    /// The queue of a partition. `None` if no record was sent to the partition, or if its topic was freed.
+    pub(super) fn known_queue(&self, topic: &str, partition: i32) -> Option<Arc<PartitionQueue>> {
+        let place = self.topics.get(topic)?.partitions.get(usize::try_from(partition).ok()?)?;
+        place.get().cloned()
+    }
+
     /// The table of a topic, with an entry for each of its partitions. Creates it if necessary.
     pub(super) fn topic(&mut self, topic: &TopicInfo) -> Arc<TopicQueues> {
         let known = self.topics.get(&topic.name);

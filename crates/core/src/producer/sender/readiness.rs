@@ -30,6 +30,8 @@ pub(super) struct ReadinessRule {
     is_urgent: bool,
     /// The size at which a batch is sent before linger.ms has passed.
     ready_size: usize,
+    /// Whether the node has a request in flight, or one whose batches are being compressed.
+    is_busy: bool,
     linger: Duration,
     policy: Policy,
     now: Instant,
@@ -40,6 +42,7 @@ impl ReadinessRule {
         Self {
             is_urgent,
             ready_size: ready_size_for(node, queue, turn),
+            is_busy: turn.client.network.in_flight(node) > 0 || queue.compression.has_running_jobs(),
             linger: turn.settings.linger,
             policy: turn.settings.policy,
             now: turn.now,
@@ -96,9 +99,10 @@ impl ReadinessRule {
 
     /// Finds the readiness of the queued batches, and tells the callers when they must wake the Sender.
     fn check_queue(&self, queue: &PartitionQueue) -> Readiness {
-        // Set the size before looking at the queue. In the other order, a caller could fill the batch in between and compare it with the old,
+        // Set the hints before looking at the queue. In the other order, a caller could fill the batch in between and compare it with the old,
         // larger size. It would not wake the Sender, and the full batch would wait for the rest of linger.ms.
         queue.set_wake_size(self.ready_size.max(BATCH_HEADER_LEN + 1));
+        queue.set_leader_busy(self.is_busy);
 
         let Some(oldest) = queue.oldest() else {
             // A new batch of an active partition wakes the Sender only if linger.ms is 0. Otherwise the Sender must come back by itself, at
@@ -111,6 +115,12 @@ impl ReadinessRule {
 
         let lingers_until = oldest + self.linger;
         if self.is_urgent || lingers_until <= self.now {
+            return Readiness::Ready;
+        }
+
+        // A broker handles the requests of a connection one after the other, so an awaited batch gains little by leaving before the last
+        // response has arrived. If it did, each of 256 waiting callers would get a request of its own, instead of sharing the next one.
+        if !self.is_busy && queue.is_awaited() {
             return Readiness::Ready;
         }
 
