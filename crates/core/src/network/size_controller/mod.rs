@@ -244,7 +244,7 @@ impl SizeController {
         self.fetch_target_time() * OVERDUE_FACTOR
     }
 
-    pub(super) fn round_trip(&self) -> Duration {
+    pub(crate) fn round_trip(&self) -> Duration {
         self.round_trip.unwrap_or_default()
     }
 

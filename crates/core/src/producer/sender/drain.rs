@@ -88,6 +88,7 @@ impl Drain<'_> {
             if batches.is_empty() {
                 return;
             }
+            queue.sent_at = self.turn.now;
             let was_sent =
                 send_produce_request(node, batches, self.partitions, self.requests, &mut self.turn);
             if !was_sent {

@@ -33,6 +33,8 @@ pub(super) struct ReadinessRule {
     /// Whether the node has a request in flight, or one whose batches are being compressed.
     is_busy: bool,
     linger: Duration,
+    /// No linger time ends before this time. See [`paced_until`].
+    paced_until: Instant,
     policy: Policy,
     now: Instant,
 }
@@ -44,6 +46,7 @@ impl ReadinessRule {
             ready_size: ready_size_for(node, queue, turn),
             is_busy: turn.client.network.in_flight(node) > 0 || queue.compression.has_running_jobs(),
             linger: turn.settings.linger,
+            paced_until: paced_until(node, queue, turn),
             policy: turn.settings.policy,
             now: turn.now,
         }
@@ -110,10 +113,10 @@ impl ReadinessRule {
             if self.linger.is_zero() {
                 return Readiness::AwaitsEvent;
             }
-            return Readiness::CheckAt(self.now + self.linger);
+            return Readiness::CheckAt(self.paced_until.max(self.now + self.linger));
         };
 
-        let lingers_until = oldest + self.linger;
+        let lingers_until = self.paced_until.max(oldest + self.linger);
         if self.is_urgent || lingers_until <= self.now {
             return Readiness::Ready;
         }
@@ -133,6 +136,21 @@ impl ReadinessRule {
         }
         Readiness::CheckAt(lingers_until)
     }
+}
+
+/// Returns the earliest time at which the end of linger.ms may cause the node's next request (behaviour accumulator_79).
+///
+/// Suppose that the round trip takes 200 ms, and that linger.ms is 5. The five requests that may be in flight would leave within 25 ms, and
+/// the next record would have to wait 175 ms for a response. If the requests are 40 ms apart, no record waits longer than that. On a short
+/// link, this gap is less than linger.ms, so it changes nothing. The second request is not delayed, because that would only slow down a
+/// producer with occasional records.
+fn paced_until(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> Instant {
+    let network = &turn.client.network;
+    if network.in_flight(node) < 2 || turn.settings.linger.is_zero() {
+        return Instant::ORIGIN;
+    }
+    let requests = u32::try_from(network.in_flight_limit()).unwrap_or(u32::MAX).max(1);
+    queue.sent_at + network.sizes(node).round_trip() / requests
 }
 
 /// The size at which a batch for this node is sent before linger.ms has passed.

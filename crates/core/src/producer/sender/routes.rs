@@ -40,6 +40,8 @@ pub(super) struct NodeQueue {
     pub(super) partitions: Vec<QueueId>,
     /// The index in `partitions` at which the next request starts (behaviour accumulator_24). The list may have become shorter since.
     pub(super) drain_start: usize,
+    /// When the last produce request was sent.
+    pub(super) sent_at: Instant,
     /// Whether the node's next request is its first one in a TV2 transaction. Each request with a new partition costs the broker a
     /// request to the coordinator, so the first one collects as many partitions as possible (behaviour transactions_26).
     pub(super) awaits_first_request: bool,
