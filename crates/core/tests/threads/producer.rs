@@ -8,6 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
+use milena_protocol::records::Compression;
 
 use super::random::{draw, one_in, pick};
 use super::runner::{cancel, check, drive, go_on, join_callers, now, spawn, wait};
@@ -169,7 +170,7 @@ impl Model {
 }
 
 fn read_sometimes(shared: &ProducerShared, records: &mut [AcceptedRecord]) {
-    match (draw(6), records.last_mut()) {
+    match (draw(7), records.last_mut()) {
         (0 | 1, _) => {
             let is_delivered = wait(shared.flush()).is_ok();
             for record in records.iter_mut().filter(|record| record.result.is_none()) {
@@ -185,8 +186,16 @@ fn read_sometimes(shared: &ProducerShared, records: &mut [AcceptedRecord]) {
             last.result = Some(wait(&mut last.delivery));
         }
         (3, Some(last)) => last.result = cancel(&mut last.delivery),
+        (4, Some(_)) => wait_without_linger(shared, records),
         _ => {}
     }
+}
+
+/// Waits for the last record as `send_and_wait` does.
+fn wait_without_linger(shared: &ProducerShared, records: &mut [AcceptedRecord]) {
+    let Some(last) = records.last_mut() else { return };
+    shared.accumulator().end_linger(&last.delivery);
+    last.result = Some(wait(&mut last.delivery));
 }
 
 /// Compares the results of one caller with the logs, each of which has its first offset.
@@ -240,6 +249,49 @@ fn accumulator_22_batches_do_not_linger_while_callers_wait() {
             });
         }
         assert_eq!(model.play(go_on, false), []);
+    });
+}
+
+/// A caller marks its batch while the Sender changes its mind about whether the leader is busy, or takes that batch.
+#[test]
+fn accumulator_78_awaited_batch_is_never_left_to_linger() {
+    check(150, || {
+        let compression = pick(&[Compression::None, Compression::Lz4]);
+        let mut model = Model::warm(ProducerConfig { linger: LONG_LINGER, compression, ..drawn_config() });
+        model.test.harness.job_times = vec![ms(pick(&[0, 1]))];
+        model.spawn_sender('a', wait_without_linger);
+        model.spawn_sender('b', wait_without_linger);
+
+        let start = model.test.harness.now;
+        let before_linger_ends = |harness: &mut Harness<ProducerEngine>| {
+            assert!(harness.now - start < LONG_LINGER / 2, "a batch has lingered");
+            ControlFlow::Continue(())
+        };
+        assert_eq!(model.play(before_linger_ends, false), []);
+    });
+}
+
+/// The first record of a partition arrives while the Sender plans its next turn, or retires that partition.
+#[test]
+fn accumulator_76_record_for_an_idle_partition_is_sent_after_its_linger_time() {
+    check(100, || {
+        let mut model = Model::warm(ProducerConfig { linger: ms(2), ..config() });
+        model.test.harness.advance(ms(pick(&[0, 1, 100])));
+        for name in ['a', 'b'] {
+            model.spawn_sender(name, |_, records| {
+                if let Some(last) = records.last_mut() {
+                    last.result = Some(wait(&mut last.delivery));
+                }
+            });
+        }
+
+        // Without a record, the Sender's next timer is that for its spare buffers, after 10 s.
+        let start = model.test.harness.now;
+        let before_other_timers = |harness: &mut Harness<ProducerEngine>| {
+            assert!(harness.now - start < secs(1), "a record was overlooked");
+            ControlFlow::Continue(())
+        };
+        assert_eq!(model.play(before_other_timers, false), []);
     });
 }
 

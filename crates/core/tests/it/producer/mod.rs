@@ -3,6 +3,7 @@
 mod decisions;
 mod deleted_partitions;
 mod full_buffer;
+mod linger;
 mod links;
 mod metrics;
 mod results;

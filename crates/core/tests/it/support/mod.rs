@@ -203,7 +203,8 @@ impl<E: Engine> Harness<E> {
         *last - self.now
     }
 
-    fn go_to(&mut self, at: Instant) {
+    /// Moves the clock without a turn.
+    pub fn go_to(&mut self, at: Instant) {
         if at > self.now {
             self.now = at;
             self.turns_at_this_moment = 0;
