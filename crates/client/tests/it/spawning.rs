@@ -33,6 +33,7 @@ fn producer(producer: Producer, topic: String, lines: Vec<String>) {
         for line in lines.iter().filter(|line| !line.is_empty()) {
             let headers = [Header::new("line", line)];
             producer.send(Record::to(&topic).key(line).value(line).headers(&headers)).await?.await?;
+            producer.send_and_wait(Record::to(&topic).key(line).value(line).headers(&headers)).await?;
         }
         producer.partitions_for(&topic).await?;
         producer.flush().await?;
@@ -78,6 +79,7 @@ fn send_all(
 fn typed_producer<S: Serializer<str> + 'static>(producer: TypedProducer<S, S>, serializer: S, line: String) {
     spawn(async move {
         producer.send(Record::to("lines"), line.as_str()).await?.await?;
+        producer.send_and_wait(Record::to("lines"), line.as_str()).await?;
         producer.send_with_key(Record::to("lines"), "key", line.as_str()).await?;
         producer.send_tombstone(Record::to("lines"), line.as_str()).await?;
         serializer.serialize_record(Record::to("lines"), milena::record::Part::Value, &line).await?;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use milena::admin::NewTopic;
 use milena::consumer::StartAt;
-use milena::record::Header;
-use milena::{Admin, Consumer, ErrorKind, Producer, Record, TopicPartition};
+use milena::producer::{Serialized, Serializer};
+use milena::record::{Header, Part};
+use milena::{Admin, BoxError, Consumer, ErrorKind, Producer, Record, TopicPartition};
 use milena_broker::{Broker, BrokerConfig};
 
 type TestResult = Result<(), Box<dyn std::error::Error>>;
@@ -86,6 +87,51 @@ async fn acknowledged_records_keep_their_order_per_key() -> TestResult {
         }
         broker.shutdown().await?;
     }
+    Ok(())
+}
+
+/// With a linger time of an hour, a call that lingered would not end within the limit.
+#[tokio::test(flavor = "multi_thread")]
+async fn accumulator_78_no_form_of_send_and_wait_lingers() -> TestResult {
+    struct Text;
+
+    impl Serializer<str> for Text {
+        async fn serialize(
+            &self,
+            _: &str,
+            _: Part,
+            value: &str,
+            out: &mut Serialized,
+        ) -> Result<(), BoxError> {
+            out.bytes.extend_from_slice(value.as_bytes());
+            Ok(())
+        }
+    }
+
+    let (broker, _dir) = broker().await?;
+    create(&broker.bootstrap(), "orders", 1).await?;
+    let builder = Producer::builder(broker.bootstrap()).linger(Duration::from_secs(3_600));
+    let producer = builder.set("compression.type", "lz4").build()?;
+    let typed = producer.typed(Text).keys(Text);
+    let blocking = milena::blocking::Producer::from(producer.clone());
+    let record = Record::to("orders");
+
+    let send_in_each_way = async {
+        let placed = [
+            producer.send_and_wait(record.value("plain")).await?,
+            typed.send_and_wait(record, "typed").await?,
+            typed.send_with_key_and_wait(record, "key", "keyed").await?,
+            typed.send_tombstone_and_wait(record, "key").await?,
+            tokio::task::spawn_blocking(move || blocking.send_and_wait(record.value("blocking"))).await??,
+        ];
+        Ok::<_, Box<dyn std::error::Error>>(placed.map(|placed| placed.offset))
+    };
+    let offsets = tokio::time::timeout(LIMIT, send_in_each_way).await??;
+    assert_eq!(offsets, [0, 1, 2, 3, 4].map(Some));
+
+    let expected = [("", "plain"), ("", "typed"), ("key", "keyed"), ("key", ""), ("", "blocking")];
+    let written = read_all(&broker.bootstrap(), "orders", 5).await?;
+    assert_eq!(written[&0], expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
     Ok(())
 }
 
