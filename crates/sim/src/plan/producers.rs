@@ -70,6 +70,8 @@ pub enum SendStyle {
     Collect,
     /// `send`, and then a wait for this record.
     AwaitEach,
+    /// `send_and_wait`.
+    SendAndWait,
     /// `try_send`.
     TrySend,
     /// `send_all`.
@@ -173,7 +175,7 @@ impl ProducerPlan {
 
     fn random(index: u64, choices: &SeedChoices) -> Self {
         use Placement::{BuiltIn, Named, Partitioner, WrongPartitioner};
-        use SendStyle::{AwaitEach, Collect, Flush, Forget, Mixed, SendAll, TrySend};
+        use SendStyle::{AwaitEach, Collect, Flush, Forget, Mixed, SendAll, SendAndWait, TrySend};
         let name = format!("producer-{index}");
         let choice = |what: &str| format!("{name}/{what}");
         let has = |what, percent| choices.has(&choice(what), percent);
@@ -190,7 +192,7 @@ impl ProducerPlan {
             tasks: choices.pick(&choice("tasks"), &[1, 1, 1, 2, 3]),
             style: choices.pick(
                 &choice("style"),
-                &[Collect, Collect, AwaitEach, TrySend, SendAll, Flush, Forget, Mixed, Mixed],
+                &[Collect, Collect, AwaitEach, SendAndWait, TrySend, SendAll, Flush, Forget, Mixed, Mixed],
             ),
             placement: choices.pick(
                 &choice("placement"),

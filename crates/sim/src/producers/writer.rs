@@ -1,9 +1,12 @@
 //! [`Writer`]: a task that sends bursts of records in one of the styles.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use milena::producer::Deliveries;
+use milena::simulation::incomplete_records;
 use milena::{Delivery, ErrorCode, ErrorKind, Producer, Result};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -22,9 +25,10 @@ use crate::sim::Phase;
 const PAUSE_WHEN_HEALED: Duration = Duration::from_millis(1_500);
 /// A machine sends no further flood when it has created this number of records.
 const FLOODS_UNTIL: u64 = 1_000;
-const STYLES: [SendStyle; 6] = [
+const STYLES: [SendStyle; 7] = [
     SendStyle::Collect,
     SendStyle::AwaitEach,
+    SendStyle::SendAndWait,
     SendStyle::TrySend,
     SendStyle::SendAll,
     SendStyle::Flush,
@@ -95,7 +99,7 @@ impl Writer {
             Vec::from_iter((0..count).map(|_| self.records.next(partitions, is_wild)))
         };
         let style = if plan.style == SendStyle::Mixed { self.rng.pick(&STYLES) } else { plan.style };
-        if style == SendStyle::AwaitEach {
+        if matches!(style, SendStyle::AwaitEach | SendStyle::SendAndWait) {
             drafts.truncate(usize::try_from(plan.burst).unwrap_or(1));
         }
         // Some bursts take a while, so that records arrive while earlier ones are in flight.
@@ -134,6 +138,10 @@ impl Writer {
             if count % pause_every == 0 {
                 sleep(pause).await;
             }
+            if style == SendStyle::SendAndWait {
+                self.send_and_wait(draft).await;
+                continue;
+            }
             let Ok(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
             let now = session.recorder.sim.now();
             match style {
@@ -160,6 +168,35 @@ impl Writer {
             Err(error) => self.session.note_refused(draft.id, error),
         }
         result
+    }
+
+    async fn send_and_wait(&self, draft: &Draft) {
+        let recorder = &self.session.recorder;
+        let from = recorder.sim.now();
+        let mut call = pin!(self.producer.send_and_wait(draft.begin(recorder)));
+
+        // The call does not say when it has queued its record. But no other task runs during a poll, so the producer's count does.
+        let mut queued_at = None;
+        let observed = poll_fn(|context| {
+            let before = incomplete_records(&self.producer);
+            let polled = call.as_mut().poll(context);
+            if incomplete_records(&self.producer) > before {
+                queued_at = Some(recorder.sim.now());
+                recorder.note_end("`send_and_wait`", from, recorder.plan.config.max_block);
+                self.session.note_queued(draft.id);
+            }
+            polled
+        });
+        let result = observed.await;
+
+        match (queued_at, &result) {
+            (Some(queued_at), _) => self.session.note_delivery(draft.id, &result, queued_at),
+            (None, Err(error)) => {
+                recorder.note_end("`send_and_wait`", from, recorder.plan.config.max_block);
+                self.session.note_refused(draft.id, error);
+            }
+            (None, Ok(_)) => recorder.report("not queued", format_args!("{:?} is acknowledged", draft.id)),
+        }
     }
 
     async fn send_all(&self, drafts: &[Draft]) {
