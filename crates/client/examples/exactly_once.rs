@@ -16,7 +16,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     cluster.create_topic("orders", 1, 1).await?;
     cluster.create_topic("invoices", 1, 1).await?;
     let shop = Producer::builder(cluster.bootstrap()).build()?;
-    shop.send(Record::to("orders").value("tea")).await?.await?;
+    shop.send_and_wait(Record::to("orders").value("tea")).await?;
 
     let builder = || Consumer::builder(cluster.bootstrap()).isolation_level(IsolationLevel::ReadCommitted);
     let mut consumer =

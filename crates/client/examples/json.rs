@@ -15,7 +15,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     cluster.create_topic("quakes", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).build()?.typed(Json);
     let sent = Quake { place: "Lisbon".to_owned(), magnitude: 4.5 };
-    producer.send(Record::to("quakes").key(&sent.place), &sent).await?.await?;
+    producer.send_and_wait(Record::to("quakes").key(&sent.place), &sent).await?;
 
     let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
     consumer.assign([(TopicPartition::new("quakes", 0), StartAt::Beginning)])?;

@@ -10,9 +10,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::builder().brokers(3).start().await?;
     cluster.create_topic("orders", 1, 3).await?;
     let producer = Producer::builder(cluster.bootstrap()).set("acks", "all").build()?;
-    producer.send(Record::to("orders").value("before")).await?.await?;
+    producer.send_and_wait(Record::to("orders").value("before")).await?;
     cluster.kill(cluster.leader("orders", 0).ok_or("no leader")?)?;
-    let placed = producer.send(Record::to("orders").value("after")).await?.await?;
+    let placed = producer.send_and_wait(Record::to("orders").value("after")).await?;
     assert_eq!(placed.offset, Some(1), "the first record is on the new leader, too");
     Ok(())
 }

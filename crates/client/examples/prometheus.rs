@@ -44,7 +44,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
 
     loop {
-        producer.send(Record::to("orders").value("created")).await?.await?;
+        producer.send_and_wait(Record::to("orders").value("created")).await?;
         if consumer.poll().await?.is_none() || !serves {
             break;
         }

@@ -14,7 +14,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // `client_config` has the cluster's CA, and the login of a user who may write.
     let producer = Producer::builder(cluster.client_config()).build()?;
-    producer.send(Record::to("orders").value("created")).await?.await?;
+    producer.send_and_wait(Record::to("orders").value("created")).await?;
 
     let intruder = ClientConfig::new(cluster.bootstrap())
         .tls(Tls::new().ca_pem(cluster.ca_pem().ok_or("the cluster has no CA")?))

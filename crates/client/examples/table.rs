@@ -89,7 +89,7 @@ async fn main() -> Result<(), BoxError> {
     cluster.create_topic_with("prices", 3, 1, &[("cleanup.policy", "compact")]).await?;
     let bootstrap = cluster.bootstrap();
     let producer = Producer::builder(&bootstrap).build()?;
-    producer.send(Record::to("prices").key("apple").value("30")).await?.await?;
+    producer.send_and_wait(Record::to("prices").key("apple").value("30")).await?;
 
     let prices = Table::default();
     let reader = TableReader::load(&bootstrap, "prices", Arc::clone(&prices)).await?;
@@ -139,7 +139,7 @@ mod tests {
         }
 
         async fn write(&self, record: Record<'_>) -> TestResult {
-            self.producer.send(record).await?.await?;
+            self.producer.send_and_wait(record).await?;
             Ok(())
         }
 

@@ -14,7 +14,7 @@
 //!
 //! # Produce
 //!
-//! `send` queues a record and returns its [`Delivery`]. Await it to get the record's partition and offset. The producer is
+//! `send_and_wait` returns a record's partition and offset when the broker has acknowledged it. The producer is
 //! idempotent: a record that is sent again is written only once, and in order.
 //!
 //! ```no_run
@@ -24,15 +24,15 @@
 //! use std::time::Duration;
 //!
 //! let producer = Producer::builder("localhost:9092").compression(Compression::Zstd).build()?;
-//! let delivery = producer.send(Record::to("orders").key("42").value("created")).await?; // queued; waits only while the buffer is full
-//! let placed = delivery.await?; // acknowledged
+//! let placed = producer.send_and_wait(Record::to("orders").key("42").value("created")).await?;
 //! println!("{}-{}@{:?}", placed.topic, placed.partition, placed.offset);
 //! producer.close(Duration::from_secs(10)).await?; // Err: some records were not delivered
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Many records at once: [`Deliveries`](producer::Deliveries), [`Producer::send_all`].
+//! For many records from one task, [`Producer::send`] only queues a record and returns its [`Delivery`]. See also
+//! [`Deliveries`](producer::Deliveries) and [`Producer::send_all`].
 //!
 //! # Consume
 //!
@@ -148,7 +148,7 @@
 //!
 //! | rdkafka | here |
 //! |---|---|
-//! | `FutureProducer::send(record, timeout).await` | `producer.send(record).await?.await`; the timeouts are settings |
+//! | `FutureProducer::send(record, timeout).await` | `producer.send_and_wait(record).await`; the timeouts are settings |
 //! | `BaseProducer::poll` | not needed: the client has its own thread |
 //! | `DeliveryFuture`s of many records | [`Deliveries`](producer::Deliveries) |
 //! | `BaseConsumer`, `StreamConsumer` | [`GroupConsumer`], or [`Consumer`] without a group |

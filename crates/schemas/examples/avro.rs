@@ -31,7 +31,7 @@ async fn main() -> Result<(), milena::BoxError> {
     let serializer = AvroSerializer::new(&registry, Schema::new(Format::Avro, SCHEMA))?;
     let producer = Producer::builder(cluster.bootstrap()).build()?.typed(serializer);
     let sent = Purchase { item: "tea".to_owned(), cents: 450 };
-    producer.send(Record::to("purchases").key("Ana"), &sent).await?.await?;
+    producer.send_and_wait(Record::to("purchases").key("Ana"), &sent).await?;
     println!("subjects: {:?}", registry.subjects().await?);
 
     let (deserializer, done) = (AvroDeserializer::new(&registry), Notify::new());

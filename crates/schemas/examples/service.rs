@@ -49,7 +49,7 @@ impl Billing {
         // The first `await` queues the invoice, and the second one waits for its acknowledgement.
         let invoice = Invoice { purchase_id: purchase.id, cents: purchase.cents };
         let output = Record::to("invoices").maybe_key(record.key.as_ref());
-        self.invoices.send(output, &invoice).await?.await?;
+        self.invoices.send_and_wait(output, &invoice).await?;
         Ok(())
     }
 }
@@ -163,7 +163,7 @@ mod tests {
             wait_for_status(address, "200").await?;
             // The first purchase is invalid.
             for id in 0..=30 {
-                shop.send(Record::to("purchases"), &Purchase { id, cents: id * 100 }).await?.await?;
+                shop.send_and_wait(Record::to("purchases"), &Purchase { id, cents: id * 100 }).await?;
             }
             wait_for_status(address, "503").await?;
             std::fs::create_dir(&ledger)?;
