@@ -149,10 +149,7 @@ func main() {
 			at = 0
 		}
 		if *rate > 0 {
-			due := time.Duration(i) * time.Second / time.Duration(*rate)
-			if e := time.Since(start); due > e+500*time.Microsecond {
-				time.Sleep(due - e)
-			}
+			time.Sleep(time.Duration(i*1000 / *rate)*time.Millisecond - time.Since(start))
 		}
 		d := deliveries.Get().(*delivery)
 		d.sent = time.Now()

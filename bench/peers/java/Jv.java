@@ -2,6 +2,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.*;
 import java.util.*;
 import java.util.concurrent.atomic.*;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.producer.*;
 
 public class Jv {
@@ -65,10 +66,10 @@ public class Jv {
         KafkaProducer<byte[], byte[]> p = new KafkaProducer<>(c);
         for (int i = 0; i < n; i++) {
             if (rate > 0) {
-                long due = t0 + i * 1_000_000_000L / rate;
-                long w = due - System.nanoTime();
-                if (w > 500_000)
-                    Thread.sleep(w / 1_000_000, (int) (w % 1_000_000));
+                long due = t0 + i * 1_000L / rate * 1_000_000;
+                // Thread.sleep would round up to whole milliseconds.
+                while (due > System.nanoTime())
+                    LockSupport.parkNanos(due - System.nanoTime());
             }
             long s = System.nanoTime();
             Integer part = parts > 0 ? i % parts : null;

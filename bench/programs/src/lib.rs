@@ -1,9 +1,11 @@
 //! Shared code of the measured programs: observing records and printing results.
 
 mod observe;
+mod pace;
 mod usage;
 
 pub use observe::{Observer, Sink};
+pub use pace::Pacer;
 pub use usage::{Process, Usage, monotonic};
 
 /// Parses the value of `-X`.

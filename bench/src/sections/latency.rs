@@ -16,7 +16,7 @@ pub const FIXED_RATES: Section = Section {
     name: "latency",
     title: "Latency at fixed rates",
     text: "The latency is the time from the call of `send` to the acknowledgement, with a linger time of 0. We measure for 2 s, after a warm-up of 1 s
-(3 s for Java). Each program repeatedly sleeps for about a millisecond, and then sends the records that are due.",
+(3 s for Java). Each program wakes once a millisecond, and then sends the records that are due.",
     columns: &[
         ("p99_ms", "p99 ms"),
         ("p50_ms", "p50 ms"),

@@ -120,7 +120,10 @@ pub fn run(args: &Args, runtime: &Runtime) {
     let (warm_at, is_paced) = (start + Duration::from_secs(args.warm_up), args.rate > 0);
     runtime.block_on(async {
         for (number, value) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
-            pace(start, number, args.rate).await;
+            // Tokio's timer would often sleep a millisecond too long. This thread runs no other task.
+            if let Some(due) = (number * 1_000).checked_div(args.rate) {
+                std::thread::sleep(Duration::from_millis(due).saturating_sub(start.elapsed()));
+            }
             let partition = number.checked_rem(args.partitions).map(|id| id as i32);
             let (sent_at, is_sick) = (Instant::now(), partition.is_some_and(|id| args.sick.contains(&id)));
             let done = callback(move |error| {

@@ -132,10 +132,11 @@ async fn main() {
     });
     for (i, payload) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
         if args.rate > 0 {
-            let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
+            let due = Duration::from_millis(i * 1_000 / args.rate);
             let e = started_at.elapsed();
             if due > e {
-                tokio::time::sleep(due - e).await;
+                // Tokio's timer would often sleep a millisecond too long. This thread runs no other task.
+                std::thread::sleep(due - e);
             }
         }
         let sent_at = Instant::now();

@@ -94,6 +94,14 @@ fn cpu() -> f64 {
     }
 }
 
+/// Sleeps until the millisecond in which the record with this number is due. A rate of 0 means full speed.
+fn pace(start: Instant, number: u64, rate: u64) {
+    let Some(due) = (number * 1_000).checked_div(rate) else { return };
+    if let Some(time) = Duration::from_millis(due).checked_sub(start.elapsed()) {
+        std::thread::sleep(time);
+    }
+}
+
 fn maxrss() -> i64 {
     unsafe {
         let mut u: libc::rusage = std::mem::zeroed();
@@ -160,13 +168,7 @@ fn main() {
         let t = Instant::now();
         let c0 = cpu();
         for (i, payload) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
-            if args.rate > 0 {
-                let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
-                let e = t.elapsed();
-                if due > e + Duration::from_micros(500) {
-                    std::thread::sleep(due - e);
-                }
-            }
+            pace(t, i, args.rate);
             let part = if args.partitions > 0 { (i % args.partitions as u64) as i32 } else { -1 };
             let mut r = BaseRecord::<(), [u8], Box<(Instant, i32)>>::with_opaque_to(
                 &args.topic,
@@ -226,13 +228,7 @@ fn main() {
                 (ok, err, h)
             });
             for (i, payload) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
-                if args.rate > 0 {
-                    let due = Duration::from_nanos(i * 1_000_000_000 / args.rate);
-                    let e = t.elapsed();
-                    if due > e + Duration::from_millis(1) {
-                        tokio::time::sleep(due - e).await;
-                    }
-                }
+                pace(t, i, args.rate);
                 let s = Instant::now();
                 let mut r = FutureRecord::<(), [u8]>::to(&args.topic).payload(payload);
                 loop {

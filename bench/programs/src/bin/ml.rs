@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
-use milena_bench_programs::{Observer, Sink, Usage, property};
+use milena_bench_programs::{Observer, Pacer, Sink, Usage, property};
 
 /// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
 /// microseconds.
@@ -83,15 +83,12 @@ async fn main() -> Result<()> {
 async fn send(args: &Args, producer: &Producer, values: &[u8], start: Instant) -> Result<Latencies> {
     let (mut payload, mut values) = (vec![b'x'; args.size], values.chunks_exact(args.size.max(1)).cycle());
     let mut observer = Observer::new(start, Latencies::new(args)?);
+    let pacer = Pacer::new(start, args.rate)?;
     let start_millis =
         SystemTime::now().duration_since(UNIX_EPOCH).context("a clock before 1970")?.as_millis() as i64;
     for number in 0..args.records {
-        if let Some(due) = (number * 1_000_000_000).checked_div(args.rate) {
-            let due = start + Duration::from_nanos(due);
-            // Tokio rounds up to the next millisecond. A further margin would make the bursts larger than those of the peers.
-            if due > Instant::now() {
-                observer.observe_until(due).await;
-            }
+        if let Some(time) = pacer.time_until(number) {
+            observer.observe_while(pacer.sleep(time)).await?;
         }
         if let Some(first) = payload.first_chunk_mut() {
             *first = number.to_be_bytes();
