@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use milena_bench_programs::monotonic;
 use milena_interop::RealKafka;
 
@@ -23,7 +23,7 @@ pub const ONE_LOOP: Section = Section {
     title: "A host dies",
     text: "Each producer sends 150 records/s to 6 partitions in turn. After 10 s, the host that leads two of the partitions dies: its packets vanish,
 and its process is frozen. The other four partitions have no replica on that host. A separate client records when Kafka moves the leaders. A
-run fails if a record is lost or duplicated.
+run fails if a record is lost or duplicated. If a client seems to recover before the leaders have moved, the failure is repeated for all.
 
 In each round, Milena's clients run together through one such failure, and all peers run together through another. All use their default
 timeouts, except that `tuned` peers allow 2 s for requests and connections.
@@ -66,6 +66,8 @@ const SICK: [usize; 2] = [0, 3];
 const FAULT_AFTER: Duration = Duration::from_secs(10);
 /// The time for which the callers go on after the leader change.
 const WATCH_TIME: Duration = Duration::from_secs(5);
+/// How often a fault is played before its round fails.
+const FAULT_ATTEMPTS: usize = 3;
 
 /// The times of a fault, on the clock that all processes share.
 struct Fault {
@@ -131,20 +133,53 @@ fn run_across_fault<T>(
 /// Many topics slow the brokers' leader change by a fraction of a second. That would be most of Milena's wait, and is little of a peer's.
 fn round(bench: &mut Bench) -> Result<()> {
     let kafka = bench.kafka(3)?;
-    let topic = topic_on_dead_host(&kafka)?;
-    let callers = Callers::start(probe(&kafka)?, DEAD, &topic)?;
-    let (fault, calls) = one_loop(bench, &Contestant::all(&[Client::Milena]), || {
-        thread::sleep(WATCH_TIME);
-        callers.stop()
+    add_first_plausible(bench, || {
+        let topic = topic_on_dead_host(&kafka)?;
+        let callers = Callers::start(probe(&kafka)?, DEAD, &topic)?;
+        let (fault, calls, mut outcomes) = one_loop(&kafka, &Contestant::all(&[Client::Milena]), || {
+            thread::sleep(WATCH_TIME);
+            callers.stop()
+        })?;
+        for (case, calls) in CASES.into_iter().zip(calls?) {
+            let figures = |worst_s| wait_figures(&fault, worst_s, calls.errors.into());
+            let figures = calls.resumed_s(fault.at).map(figures);
+            outcomes.push(Outcome { case, client: "milena".to_owned(), figures });
+        }
+        Ok(outcomes)
     })?;
-    for (case, calls) in CASES.into_iter().zip(calls?) {
-        let figures = |worst_s| wait_figures(&fault, worst_s, calls.errors.into());
-        bench.add_outcome(case, "milena", calls.resumed_s(fault.at).map(figures));
-    }
+
     let peers = Contestant::all(&Client::ALL[1..]);
     let tuned = peers.iter().map(|peer| peer.clone().variant("tuned", &["--timeout", "2000"]));
     let contestants: Vec<_> = peers.iter().cloned().chain(tuned).collect();
-    one_loop(bench, &contestants, || ()).map(drop)
+    add_first_plausible(bench, || Ok(one_loop(&kafka, &contestants, || ())?.2))
+}
+
+/// What one client has done during a fault.
+struct Outcome {
+    case: &'static str,
+    client: String,
+    figures: Result<Figures>,
+}
+
+/// Plays a fault, and adds its outcomes unless a client seems to have recovered before the election.
+///
+/// No client can do that. Either it was not sending yet when the host died, or the probe has seen the election late. So the other figures of
+/// that fault cannot be trusted either, and it is played again.
+fn add_first_plausible(bench: &mut Bench, mut play: impl FnMut() -> Result<Vec<Outcome>>) -> Result<()> {
+    for _ in 0..FAULT_ATTEMPTS {
+        let outcomes = play()?;
+        let is_early = |outcome: &&Outcome| outcome.figures.as_ref().is_ok_and(|all| all.get("late_s") < 0.0);
+        if let Some(Outcome { case, client, .. }) = outcomes.iter().find(is_early) {
+            eprintln!("{case}, {client}: it has recovered before the election, so the round is rejected");
+            continue;
+        }
+
+        for Outcome { case, client, figures } in outcomes {
+            bench.add_outcome(case, &client, figures);
+        }
+        return Ok(());
+    }
+    bail!("in each of {FAULT_ATTEMPTS} attempts, a client has recovered before the election")
 }
 
 fn wait_figures(fault: &Fault, worst_s: f64, failed: f64) -> Figures {
@@ -152,10 +187,10 @@ fn wait_figures(fault: &Fault, worst_s: f64, failed: f64) -> Figures {
 }
 
 fn one_loop<T>(
-    bench: &mut Bench,
+    kafka: &RealKafka,
     contestants: &[Contestant],
     after_leader_change: impl FnOnce() -> T,
-) -> Result<(Fault, T)> {
+) -> Result<(Fault, T, Vec<Outcome>)> {
     const RATE: u64 = 150;
     let workload = Workload::new(24 * RATE).producer(&[
         "--rate",
@@ -166,8 +201,7 @@ fn one_loop<T>(
         "0,3",
     ]);
     let program = |one: &Contestant, topic: &Topic| workload.program(Task::Produce, topic, one);
-    let (fault, outcome, runs) =
-        run_across_fault(&*bench.kafka(3)?, contestants, program, after_leader_change)?;
+    let (fault, outcome, runs) = run_across_fault(kafka, contestants, program, after_leader_change)?;
     let judge = |client, FaultRun { topic, ended }| {
         let (figures, found) = (ended?.figures()?, topic.read_new()?);
         let acknowledged = figures.get("ok") as u64;
@@ -181,10 +215,11 @@ fn one_loop<T>(
         );
         Ok(wait_figures(&fault, figures.get("sick_max_ms") / 1e3, (workload.records - acknowledged) as f64))
     };
+    let mut outcomes = Vec::new();
     for (one, run) in contestants.iter().zip(runs) {
-        bench.add_outcome(PRODUCER, &one.name, judge(one.client, run));
+        outcomes.push(Outcome { case: PRODUCER, client: one.name.clone(), figures: judge(one.client, run) });
     }
-    Ok((fault, outcome))
+    Ok((fault, outcome, outcomes))
 }
 
 fn two_loops(bench: &mut Bench) -> Result<()> {
@@ -261,4 +296,27 @@ fn first_ack(bench: &mut Bench) -> Result<()> {
     })?;
     outcome?;
     topic.read_new()?.expect(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn round_with_a_recovery_before_the_election_is_repeated_for_all_clients() -> Result<()> {
+        let run = |bench: &mut Bench| {
+            let mut rounds = [[12.0, -0.6], [13.0, 1.0]].into_iter();
+            add_first_plausible(bench, || {
+                let outcome = |late_s| Outcome {
+                    case: PRODUCER,
+                    client: "java".to_owned(),
+                    figures: Ok(ONE_LOOP.figures([late_s])),
+                };
+                Ok(rounds.next().context("a third round")?.map(outcome).into())
+            })
+        };
+        let results = Bench::new(false)?.measure("dead-host", run, ONE_LOOP.columns);
+        assert_eq!(results.values(PRODUCER, "java", "late_s"), [13.0, 1.0]);
+        Ok(())
+    }
 }
