@@ -23,6 +23,8 @@ const SMOKE_DIVISOR: u64 = 100;
 
 pub struct Bench {
     is_smoke_test: bool,
+    /// The clients that take part where clients run in turns. Empty means all.
+    pub only_clients: Vec<String>,
     kafka: Option<Rc<RealKafka>>,
     files: TempDir,
     results: Results,
@@ -34,6 +36,7 @@ impl Bench {
     pub fn new(is_smoke_test: bool) -> Result<Self> {
         Ok(Self {
             is_smoke_test,
+            only_clients: Vec::new(),
             kafka: None,
             files: tempfile::tempdir()?,
             results: Results::default(),
@@ -94,6 +97,9 @@ impl Bench {
         mut run: impl FnMut(&Contestant) -> Result<Figures>,
     ) {
         eprintln!("{case}");
+        if !self.only_clients.is_empty() {
+            contestants.retain(|one| self.only_clients.iter().any(|name| name == one.client.name()));
+        }
         self.results.rows.push((case.to_owned(), contestants.iter().map(|one| one.name.clone()).collect()));
         let mut round = 0;
         while !contestants.is_empty() {

@@ -37,6 +37,9 @@ struct Args {
     /// Repeat only these sections, and keep the results of the others
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SECTIONS.iter().map(|section| section.name)))]
     only: Vec<String>,
+    /// Where clients run in turns, run only these. The page goes to the folder of this program
+    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Client::ALL.map(Client::name)))]
+    clients: Vec<String>,
     /// Measure nothing: write the pages from the saved results, and print all figures
     #[arg(long, conflicts_with = "only")]
     render: bool,
@@ -57,7 +60,8 @@ struct Args {
 /// A build or a section has failed. The other sections have their results.
 pub fn all() -> Result<()> {
     let args = Args::parse();
-    let docs = if args.smoke { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
+    let is_partial = args.smoke || !args.clients.is_empty();
+    let docs = if is_partial { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
     if args.render {
         for section in SECTIONS {
             println!("{}", details::section(section, &Results::load(&docs, section.name)?));
@@ -73,6 +77,7 @@ pub fn all() -> Result<()> {
         return Ok(());
     }
     let mut bench = Bench::new(args.smoke)?;
+    bench.only_clients = args.clients;
     for section in SECTIONS
         .iter()
         .filter(|section| args.only.is_empty() || args.only.iter().any(|name| name == section.name))
