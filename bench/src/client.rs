@@ -36,6 +36,8 @@ pub enum Task {
     Transact,
     /// Copies a topic to PostgreSQL. Only Milena and librdkafka have this program.
     Sink,
+    /// Sends records as a service does. Only Milena, franz-go and librdkafka have this program.
+    Service,
 }
 
 impl Client {
@@ -59,7 +61,7 @@ impl Client {
     }
 
     pub fn program(self, task: Task) -> Program {
-        let name = |producer| [producer, "consume", "iso", "transact", "sink"][task as usize];
+        let name = |producer| [producer, "consume", "iso", "transact", "sink", "service"][task as usize];
         match self {
             Self::Milena => Program::own(name("ml")),
             Self::DropIn => Program::own(&format!("drop-in-{}", name("produce"))),

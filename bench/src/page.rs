@@ -5,17 +5,18 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::comparison::{self, CPU, Cell};
+use crate::client::Client;
+use crate::comparison::{self, CPU, Cell, MEMORY};
 use crate::results::{Results, distinct, median, number};
 use crate::saved::Saved;
-use crate::sections::{Section, dead_host, embedded};
+use crate::sections::{Section, dead_host, embedded, service};
 use crate::workload::ROUNDS;
 use crate::{plot, summary, targets};
 
 const OVERVIEW: &str = "# Benchmarks
 
-We compared Milena with five other Kafka clients against Apache Kafka 4.4.0. [Benchmark results](benchmark-results.md) has the tables, and
-says how and on which commit they were measured.
+We compared Milena with up to five other Kafka clients against Apache Kafka 4.4.0. [Benchmark results](benchmark-results.md) has the tables,
+and says how and on which commit they were measured.
 
 ";
 
@@ -39,8 +40,8 @@ Cases in kB/s run on a link with that bandwidth. The leader changes and the heal
 const LOSSES: &str = "
 ## Where a peer is ahead
 
-These are all figures in which a peer's median is better than Milena's. **Bold** marks a peer that was ahead in every round, or by more than
-the average of both clients' ranges.
+We compare each client's rate, CPU time, peak memory, latency, round trips and time to recover. These are all such figures in which a peer's
+median is better than Milena's. **Bold** marks a peer that was ahead in every round, or by more than the average of both clients' ranges.
 ";
 
 const OTHER_CASES: &str = "
@@ -53,7 +54,7 @@ writes to healthy partitions and to those of a dead host.
 /// The sections that have a heading of their own in the book, in its order.
 const IN_BOOK: [&str; 5] = ["produce", "consume", "links", "dead-host", "broker-start"];
 /// The figures that the book shows for each client, besides the first one of the section.
-const BOOK_COLUMNS: [&str; 2] = [CPU, "rss_mb"];
+const BOOK_COLUMNS: [&str; 2] = [CPU, MEMORY];
 
 /// A row of a table: the name of the section that it comes from, and its cells, which are separated by `|`.
 type Row = (&'static str, String);
@@ -66,6 +67,7 @@ pub fn write(docs: &Path) -> Result<()> {
     for (section, results) in saved.sections.iter().filter(|(_, results)| !results.errors.is_empty()) {
         writeln!(page, "\n**Failed runs** in the section `{}`: {}.", section.name, results.errors.len())?;
     }
+    page += &service_section(&saved);
     page += TARGETS;
     page += &table(&saved, "figure | target | reached", &target_rows(&saved));
     page += LOSSES;
@@ -75,7 +77,7 @@ pub fn write(docs: &Path) -> Result<()> {
         if IN_BOOK.contains(&section.name) {
             write!(page, "\n## {}\n\n{}\n", section.title, section.text)?;
             page += &section_table(&saved, section, results);
-        } else {
+        } else if section.name != service::SERVICE.name {
             other_rows.extend(best_peer_rows(section, results));
         }
     }
@@ -144,10 +146,30 @@ fn loss_rows(saved: &Saved) -> Vec<Row> {
     rows
 }
 
-/// Compares the first figure of each case.
+/// Compares the first figure of each case, and its CPU time.
 fn best_peer_rows(section: &Section, results: &Results) -> Vec<Row> {
     let cells = comparison::cells(results, section.columns);
-    cells.chunk_by(|one, next| one.case == next.case).map(|case| comparison_row(section, &case[0])).collect()
+    let mut rows = Vec::new();
+    for case in cells.chunk_by(|one, next| one.case == next.case) {
+        rows.push(comparison_row(section, &case[0]));
+        let cpu_time = case[1..].iter().find(|cell| cell.column.0 == CPU);
+        rows.extend(cpu_time.map(|cell| comparison_row(section, cell)));
+    }
+    rows
+}
+
+/// Returns the first section of the page, which shows each figure of its three clients.
+fn service_section(saved: &Saved) -> String {
+    let (section, results) = saved.find(service::SERVICE.name);
+    let clients = service::CLIENTS.map(Client::name);
+    let mut rows = Vec::new();
+    for cell in comparison::cells(results, section.columns) {
+        let (key, heading) = cell.column;
+        let figures = clients.map(|client| number(median(&results.values(cell.case, client, key))));
+        rows.push((section.name, format!("{} | {heading} | {}", cell.case, figures.join(" | "))));
+    }
+    let table = table(saved, &format!("case | figure | {}", clients.join(" | ")), &rows);
+    format!("\n## {}\n\n{}\n{table}", section.title, section.text)
 }
 
 fn comparison_row(section: &Section, cell: &Cell<'_>) -> Row {
@@ -226,7 +248,7 @@ mod tests {
             ("milena", 30.0, 0.1),
         ])?;
         for part in [
-            "needs 200 % of the CPU time of franz-go to produce",
+            "needs 200 % to produce",
             "in 1 of 2 figures, and clearly so in 1. The clear losses are in these areas: Produce.",
             "| produce, 100 B | CPU µs/record | 0.100 | **0.050 (franz-go, runs: 2)** |",
             "All figures are from commit abc, on 2 cores.",
@@ -244,6 +266,20 @@ mod tests {
         let rounds = [10.0, 20.0, 30.0].map(|rate| [("milena", rate, 0.1), ("franz-go", rate + 1.0, 0.5)]);
         let page = pages(rounds.as_flattened())?;
         assert!(page.contains("| produce, 100 B | records/s | 20 | **21 (franz-go)** |"), "{page}");
+        Ok(())
+    }
+
+    #[test]
+    fn peer_with_less_memory_is_listed_as_ahead() -> Result<()> {
+        let mut results =
+            results("produce, 100 B", ORIGIN, &[("milena", 30.0, 0.1), ("franz-go", 10.0, 0.5)])?;
+        for (run, memory) in results.runs.iter_mut().zip([54.0, 19.0]) {
+            run.figures.set(MEMORY, memory);
+        }
+        let page = pages_of(&[("produce", results)])?;
+        for part in ["| produce, 100 B | peak MiB | 54 | **19 (franz-go", "in these areas: memory use."] {
+            assert!(page.contains(part), "{part}\n{page}");
+        }
         Ok(())
     }
 

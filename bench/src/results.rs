@@ -25,6 +25,10 @@ impl Figures {
         }
     }
 
+    pub fn remove(&mut self, key: &str) {
+        self.0.remove(key);
+    }
+
     pub fn keep(&mut self, columns: &[Column]) {
         self.0.retain(|key, _| columns.iter().any(|column| column.0 == key));
     }

@@ -3,7 +3,7 @@
 use crate::comparison::{CPU, best, is_peer};
 use crate::results::{median, number, quantile};
 use crate::saved::Saved;
-use crate::sections::{KEYS_AND_LZ4, batches, dead_coordinator, dead_host, embedded, links};
+use crate::sections::{KEYS_AND_LZ4, batches, dead_coordinator, dead_host, embedded, links, service};
 use Bound::{AtLeast, AtMost};
 
 pub struct Target {
@@ -53,6 +53,7 @@ struct List<'a> {
 /// Figures are medians, unless their name says otherwise.
 pub fn all(saved: &Saved) -> Vec<Target> {
     let mut list = List { saved, section: "", targets: Vec::new() };
+    list.add_service();
     list.add_loopback();
     list.add_batches();
     list.add_links();
@@ -86,6 +87,29 @@ impl List<'_> {
     /// Milena's figure divided by that of franz-go.
     fn ratio(&self, case: &str, key: &str) -> f64 {
         median(&self.saved.results(self.section).ratios(case, ["milena", "franz-go"], key))
+    }
+
+    fn add_service(&mut self) {
+        self.section = "service";
+        for (case, figure, key, bound) in [
+            (service::ONE_TASK_WITHOUT_LINGER, "rate", "rec_per_s", AtLeast(0.9)),
+            (service::MANY_TASKS_WITHOUT_LINGER, "rate", "rec_per_s", AtLeast(1.0)),
+            (service::MANY_TASKS, "rate", "rec_per_s", AtLeast(1.15)),
+            (service::MANY_TASKS, "CPU", CPU, AtMost(0.75)),
+            (service::LOW_RATE, "CPU", CPU, AtMost(0.75)),
+            (service::LONG_LINK, "p99", "p99_ms", AtMost(0.75)),
+            (service::MANY_PARTITIONS, "CPU", CPU, AtMost(0.95)),
+        ] {
+            self.add(case, &format!("{figure}, × franz-go"), bound, self.ratio(case, key));
+        }
+
+        let results = self.saved.results("service");
+        let quickest = best(results, service::ONE_TASK, "p50_ms", is_peer).map_or(f64::NAN, |peer| peer.1);
+        let latency = self.ours(service::ONE_TASK, "p50_ms") / quickest;
+        self.add(service::ONE_TASK, "p50, × the best peer", AtMost(1.0), latency);
+
+        let cpu = results.ratios(service::FOLLOWER, ["milena", "librdkafka"], CPU);
+        self.add(service::FOLLOWER, "CPU, × librdkafka", AtMost(1.0), median(&cpu));
     }
 
     fn add_loopback(&mut self) {

@@ -6,6 +6,7 @@ pub mod dead_host;
 pub mod embedded;
 mod latency;
 pub mod links;
+pub mod service;
 mod throughput;
 
 use anyhow::Result;
@@ -50,6 +51,7 @@ pub const SECTIONS: &[Section] = &[
     latency::TRANSACTIONS,
     throughput::TLS,
     // These leave Kafka with many partitions to delete.
+    service::SERVICE,
     throughput::PARTITIONS,
     links::NARROW,
     embedded::START,

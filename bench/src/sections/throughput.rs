@@ -256,7 +256,7 @@ fn partitions(bench: &mut Bench) -> Result<()> {
 }
 
 /// Writes the text for the values, and returns its path. It is longer than a batch, so that a codec cannot just repeat it.
-fn write_values(bench: &Bench) -> Result<String> {
+pub fn write_values(bench: &Bench) -> Result<String> {
     let (mut text, mut random) = (String::new(), 1_u64);
     while text.len() < 4 << 20 {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
