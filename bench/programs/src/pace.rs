@@ -16,7 +16,7 @@ pub struct Pacer {
     start: Instant,
     /// Records per second.
     rate: u64,
-    /// It is dropped before the timer closes the descriptor.
+    /// It must come before `timer`, because fields are dropped in their order.
     readiness: AsyncFd<RawFd>,
     timer: TimerFd,
 }
@@ -28,7 +28,8 @@ impl Pacer {
     /// The system has refused a timer.
     pub fn new(start: Instant, rate: u64) -> Result<Self> {
         let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_NONBLOCK)?;
-        let readiness = AsyncFd::new(timer.as_fd().as_raw_fd())?;
+        // SAFETY: `timer` keeps the descriptor open, and is dropped after `readiness`.
+        let readiness = unsafe { AsyncFd::register(timer.as_fd().as_raw_fd()) }?;
         Ok(Self { start, rate, readiness, timer })
     }
 

@@ -109,8 +109,10 @@ func main() {
 	pending.Wait()
 	wall, cpu := time.Since(start).Seconds(), cpuSeconds()-cpuBefore
 
-	slices.Sort(latencies)
+	// At a fixed rate, the latencies of the first second do not count.
 	count := len(latencies)
+	latencies = latencies[min(*rate, count/2):]
+	slices.Sort(latencies)
 	fmt.Printf("{\"ok\":%d,\"rec_per_s\":%f,\"cpu_us_per_rec\":%f,\"p50_ms\":%f,\"p99_ms\":%f}\n",
-		count+1, float64(count)/wall, cpu*1e6/float64(count), latencies[count/2].Seconds()*1e3, latencies[count*99/100].Seconds()*1e3)
+		count+1, float64(count)/wall, cpu*1e6/float64(count), latencies[len(latencies)/2].Seconds()*1e3, latencies[len(latencies)*99/100].Seconds()*1e3)
 }

@@ -43,7 +43,7 @@ struct Args {
     /// The tasks use `send_and_wait`.
     #[arg(long)]
     no_linger: bool,
-    /// Sends this number of records a second from one task, which does not wait for them.
+    /// Sends this number of records a second from one task, which does not wait for them. The latencies of the first second do not count.
     #[arg(long)]
     rate: Option<u64>,
     /// A property of the producer, key=value.
@@ -80,14 +80,16 @@ async fn main() -> Result<()> {
     let wall_s = start.elapsed().as_secs_f64();
     let cpu_s = Usage::now().cpu_s - before.cpu_s;
 
-    latencies.sort_unstable();
     let count = latencies.len();
+    let warm_up = args.rate.map_or(0, |rate| (rate as usize).min(count / 2));
+    let latencies = &mut latencies[warm_up..];
+    latencies.sort_unstable();
     let figures = serde_json::json!({
         "ok": count + 1,
         "rec_per_s": count as f64 / wall_s,
         "cpu_us_per_rec": cpu_s * 1e6 / count as f64,
-        "p50_ms": latencies[count / 2].as_secs_f64() * 1e3,
-        "p99_ms": latencies[count * 99 / 100].as_secs_f64() * 1e3,
+        "p50_ms": latencies[latencies.len() / 2].as_secs_f64() * 1e3,
+        "p99_ms": latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e3,
     });
     println!("{figures}");
     Ok(service.producer.close(Duration::from_secs(10)).await?)

@@ -69,18 +69,20 @@ impl Start {
         Self { at: Instant::now(), cpu_s: cpu_s() }
     }
 
-    fn report(&self, mut latencies: Vec<Duration>) {
+    /// The first `warm_up` latencies do not count.
+    fn report(&self, mut latencies: Vec<Duration>, warm_up: usize) {
         let wall_s = self.at.elapsed().as_secs_f64();
         let cpu_s = cpu_s() - self.cpu_s;
-        latencies.sort_unstable();
         let count = latencies.len();
+        let latencies = &mut latencies[warm_up.min(count / 2)..];
+        latencies.sort_unstable();
         println!(
             r#"{{"ok":{},"rec_per_s":{},"cpu_us_per_rec":{},"p50_ms":{},"p99_ms":{}}}"#,
             count + 1,
             count as f64 / wall_s,
             cpu_s * 1e6 / count as f64,
-            latencies[count / 2].as_secs_f64() * 1e3,
-            latencies[count * 99 / 100].as_secs_f64() * 1e3,
+            latencies[latencies.len() / 2].as_secs_f64() * 1e3,
+            latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e3,
         );
     }
 }
@@ -154,7 +156,7 @@ impl Service {
                 latencies
             });
         }
-        start.report(tasks.join_all().await.concat());
+        start.report(tasks.join_all().await.concat(), 0);
     }
 
     fn send_at_rate(&self, rate: u64) {
@@ -178,6 +180,6 @@ impl Service {
             }
             send(number);
         }
-        start.report(latencies.iter().take(self.args.records - 1).collect());
+        start.report(latencies.iter().take(self.args.records - 1).collect(), rate as usize);
     }
 }
