@@ -141,9 +141,11 @@ impl ReadinessRule {
 /// Returns the earliest time at which the end of linger.ms may cause the node's next request (behaviour accumulator_79).
 ///
 /// Suppose that the round trip takes 200 ms, and that linger.ms is 5. The five requests that may be in flight would leave within 25 ms, and
-/// the next record would have to wait 175 ms for a response. If the requests are 40 ms apart, no record waits longer than that. On a short
-/// link, this gap is less than linger.ms, so it changes nothing. The second request is not delayed, because that would only slow down a
-/// producer with occasional records.
+/// the next record would have to wait 175 ms for a response. If the requests are 40 ms apart, a steady stream of records never waits longer
+/// than that. On a short link, this gap is less than linger.ms, so it changes nothing.
+///
+/// The second request is not delayed, because that would only slow down a producer with occasional records. The price is one gap of 75 ms
+/// in the first round trip after a pause.
 fn paced_until(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> Instant {
     let network = &turn.client.network;
     if network.in_flight(node) < 2 || turn.settings.linger.is_zero() {
