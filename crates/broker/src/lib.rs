@@ -98,12 +98,14 @@ pub mod discovery {
     pub use crate::node::{DataDirState, RunningBroker, running};
 }
 
-/// Hooks for Milena's schema registry and rdkafka package. They are not part of the stable API.
+/// Hooks for `milena check`, and for Milena's schema registry and rdkafka package. They are not part of the stable API.
 #[doc(hidden)]
 pub mod internal {
 
+    pub use crate::cluster::scenario::supervision::{ClientTraffic, ExpiredSessions, Program, ReadHistory};
     pub use crate::cluster::{ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask};
     pub use crate::faults::MockedPartition;
+    pub use crate::faults::journal::RequestCounts;
 }
 
 /// Certificates and client settings for tests with TLS and SASL.

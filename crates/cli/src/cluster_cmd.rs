@@ -15,7 +15,6 @@ use milena_control::{
 use serde_json::{Value, from_value, json};
 
 use crate::args::{ClusterArgs, Global};
-use crate::html_report::{HtmlReport, HtmlRun};
 use crate::output::{Align, print, printable, table};
 use crate::{Outcome, say, usage_error};
 
@@ -84,17 +83,8 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
                     .scenarios
                     .iter()
                     .map(|played| format!("{} (seed {})", played.scenario, played.seed));
-                let (summary, runs) =
-                    (played.collect::<Vec<_>>().join(", "), vec![HtmlRun::new("All clients", &report)]);
-                let html = HtmlReport {
-                    title: "milena cluster report",
-                    command: "",
-                    verdict: report.verdict,
-                    summary: &summary,
-                    runs,
-                };
-                std::fs::write(path, html.to_string())
-                    .with_context(|| format!("cannot write {}", path.display()))?;
+                let html = milena_check::cluster_report_html(&report, &played.collect::<Vec<_>>().join(", "));
+                std::fs::write(path, html).with_context(|| format!("cannot write {}", path.display()))?;
             }
             return Ok(match report.verdict {
                 Verdict::Passed | Verdict::Slow => Outcome::Done,

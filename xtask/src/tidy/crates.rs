@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 
 /// The allowed dependencies of each crate: protocol ← core ← client, and protocol ← storage ← broker. The command uses all of them.
-const LAYERS: [(&str, &[&str]); 15] = [
+const LAYERS: [(&str, &[&str]); 16] = [
     ("milena-protocol", &[]),
     ("milena-metrics", &[]),
     ("milena-settings", &[]),
@@ -30,6 +30,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
         ],
     ),
     ("milena-incident", &["milena", "milena-broker", "milena-protocol", "milena-ui"]),
+    ("milena-check", &["milena", "milena-broker", "milena-protocol", "milena-schemas"]),
     ("milena-control", &["milena-protocol"]),
     ("milena-schemas", &["milena", "milena-broker", "milena-control", "milena-security", "milena-settings"]),
     ("milena-ui", &["milena", "milena-control", "milena-schemas"]),
@@ -40,6 +41,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
             "milena",
             "milena-ui",
             "milena-broker",
+            "milena-check",
             "milena-control",
             "milena-incident",
             "milena-protocol",

@@ -160,6 +160,7 @@ impl EmbeddedClusterBuilder {
     ///
     /// The journal does not record the clients of this listener, and no intercept hits them. So scenarios and reports never take a tool for
     /// the program under test, even if both have the same `client.id`. A broker that is dead or cut off is so for the tools too.
+    #[doc(hidden)]
     pub fn tool_listener(mut self) -> Self {
         self.has_tool_listener = true;
         self

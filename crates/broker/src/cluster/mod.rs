@@ -261,6 +261,7 @@ impl EmbeddedCluster {
     }
 
     /// Like [`bootstrap`](Self::bootstrap), for the [`tool_listener`](EmbeddedClusterBuilder::tool_listener). Empty if there is none.
+    #[doc(hidden)]
     pub fn tool_bootstrap(&self) -> String {
         let address_of = |ClusterMember { config, .. }: &ClusterMember| {
             let name = config.tool_listener_name.as_ref()?;

@@ -1,17 +1,12 @@
-//! The arguments of `milena check`.
+//! The arguments of `milena check`. Most of them are defined in the crate `milena-check`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
-use clap::{Args, ValueEnum};
-use milena_broker::scenario::Scenario;
+use clap::Args;
+use milena_check::{CheckArgs, ComparisonArgs};
 
-use super::dependency::Dependency;
-use super::fault::Fault;
 use super::property::{SettingParser, setting};
-use super::topic_spec::TopicSpec;
 use crate::settings::Property;
 
 /// One use of an option, on the command line or in the file.
@@ -24,10 +19,6 @@ pub(crate) struct GivenOption {
     /// The text before `=`, if the option takes pairs such as `TOPIC=FILE`.
     pub(super) entry: Option<String>,
 }
-
-/// The value of `--container` without an engine.
-pub(crate) const ANY_ENGINE: &str = "auto";
-pub(crate) const SCHEMA_REGISTRY_VARIABLE: &str = "SCHEMA_REGISTRY_URL";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -51,7 +42,7 @@ Exit codes: 0 passed; 1 a result differed, records were lost, or the program sto
 /// Without a COMMAND, the program and its options come from a table such as [check.billing] in milena.toml. Its keys are `command` and the
 /// names of these options, and the command line overrides them.
 #[allow(rustdoc::broken_intra_doc_links, reason = "this text is the help of the command")]
-// No option `requires` another one, because that one may be in the file. `Setup` checks such combinations.
+// No option `requires` another one, because that one may be in the file. The check validates such combinations.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CheckCommand {
@@ -61,246 +52,17 @@ pub(crate) struct CheckCommand {
     /// Read this file instead of milena.toml. Its paths are relative to its directory, in which the commands run too
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// The options of `args` and `comparison` as the user has written them.
+    /// The other options as the user has written them.
     #[arg(skip)]
     pub(crate) given: Vec<GivenOption>,
     #[command(flatten)]
     pub(crate) args: CheckArgs,
-    #[command(flatten)]
-    pub(crate) comparison: ComparisonArgs,
-}
-
-/// How the program is run, and which faults are played.
-#[derive(Debug, Args)]
-pub(crate) struct CheckArgs {
-    /// A topic to create, by default with 3 partitions, 3 replicas and min.insync.replicas=2. May be repeated
-    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]]")]
-    pub(crate) topics: Vec<TopicSpec>,
-    /// A setting of these topics, such as min.insync.replicas=1. May be repeated
+    /// A setting of the topics that the check creates, such as min.insync.replicas=1. May be repeated
     #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) topic_configs: Vec<Property>,
-    /// Write the lines of a file to a topic, from when the program fetches from all its partitions. Each line is a value, whose key is its
-    /// number, or a whole record as `milena consume --json` prints it. May be repeated
-    #[arg(long = "feed", value_name = "TOPIC=FILE", value_parser = feed)]
-    pub(crate) feeds: Vec<(String, PathBuf)>,
-    /// Write the lines of a file to a topic before the program starts, such as the table of a join. May be repeated
-    #[arg(long = "preload", value_name = "TOPIC=FILE", value_parser = feed)]
-    pub(crate) preloads: Vec<(String, PathBuf)>,
-    /// What the lines of --feed and --preload are [default: records if the first line has the fields tstype and payload]
-    #[arg(long, value_name = "FORMAT")]
-    pub(crate) feed_format: Option<FeedFormat>,
-    /// A shell command that sends requests to the program, and prints a unique id for each one that was accepted. Each id must reach a key, a
-    /// value or a line of --observe. Six copies of the command run side by side
-    #[arg(long, value_name = "COMMAND", conflicts_with = "feeds")]
-    pub(crate) drive: Option<String>,
-    /// A shell command that prints the program's results outside of Kafka, such as the rows of a table, in any order
-    #[arg(long, value_name = "COMMAND")]
-    pub(crate) observe: Option<String>,
-    /// A shell command that deletes the program's state outside of Kafka. It runs before each run
-    #[arg(long, value_name = "COMMAND")]
-    pub(crate) reset: Option<String>,
-    /// A database or an API of the program, which the check then breaks too. The program must connect to {NAME}, or to {NAME.host} and
-    /// {NAME.port}, which is a proxy. In the shell commands, these placeholders are the real address. May be repeated
-    #[arg(long = "dependency", value_name = "NAME=HOST:PORT")]
-    pub(crate) dependencies: Vec<Dependency>,
-    /// The port of a dependency's proxy, for a program with a fixed address. May be repeated
-    #[arg(long = "dependency-port", value_name = "NAME=PORT", value_parser = dependency_port)]
-    pub(crate) dependency_ports: Vec<(String, u16)>,
-    /// Set a variable for the program and the shell commands. Placeholders in its value are replaced. May be repeated
-    #[arg(long = "set-env", value_name = "NAME=VALUE", value_parser = assignment)]
-    pub(crate) variables: Vec<(String, String)>,
-    /// The command starts a container, and names it {container}. The check stops, kills and removes that container, and listens on an
-    /// address that it can reach. Write --container=podman if the command does not show the engine
-    #[arg(long, value_name = "ENGINE", num_args = 0..=1, require_equals = true, default_missing_value = ANY_ENGINE)]
-    pub(crate) container: Option<String>,
-    /// Where the container reaches this machine: an IP address to listen on, or a name that the engine forwards to 127.0.0.1 [default: the
-    /// gateway of its network]
-    #[arg(long, value_name = "HOST")]
-    pub(crate) container_host: Option<String>,
-    /// Require TLS and a login (SASL_SSL with SCRAM or PLAIN), and check ACLs, like `milena broker --secured`. The program finds what it
-    /// needs in {ca-file}, {sasl.user} and {sasl.password}, or all of it in the Java properties file {client-properties}
-    #[arg(long)]
-    pub(crate) secured: bool,
-    /// The lines of --feed and --preload begin with their keys, up to this text
-    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    pub(crate) key_separator: Option<String>,
-    /// Lines per second in the first run without faults [default: all lines in 10 s]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) rate: Option<u32>,
-    /// Play only this fault. May be repeated [default: all that fit the program]
-    #[arg(long = "scenario", value_name = "NAME", value_parser = scenario())]
-    pub(crate) scenarios: Vec<String>,
-    /// Play only the faults that find most mistakes in the least time, unless --scenario names others
-    #[arg(long)]
-    pub(crate) quick: bool,
-    /// Do not play this fault. May be repeated
-    #[arg(long = "skip", value_name = "NAME", value_parser = scenario(), hide_possible_values = true)]
-    pub(crate) skipped: Vec<String>,
-    /// End the check at the first fault that fails
-    #[arg(long)]
-    pub(crate) fail_fast: bool,
-    /// Repeat the choices of an earlier check
-    #[arg(long, value_name = "N")]
-    pub(crate) seed: Option<u64>,
-    /// Make up to N runs with each fault, and stop at the first one that fails
-    #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
-    pub(crate) attempts: u8,
-    /// The variable that gets the bootstrap list
-    #[arg(long, value_name = "NAME", default_value = "KAFKA_BOOTSTRAP_SERVERS", value_parser = variable)]
-    pub(crate) env: String,
-    /// The port of the first broker, for a program with a fixed address. The others use the next two
-    #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_532))]
-    pub(crate) port: Option<u16>,
-    /// Run a schema registry with the brokers. The command finds its URL in SCHEMA_REGISTRY_URL, and {schema-registry} in its arguments is
-    /// replaced
-    #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "0")]
-    pub(crate) schema_registry: Option<u16>,
-    /// The variable that gets the URL of the schema registry
-    #[arg(long, value_name = "NAME", default_value = SCHEMA_REGISTRY_VARIABLE, value_parser = variable)]
-    pub(crate) schema_registry_env: String,
-    /// The lines of --feed for this topic are JSON: write them with the schema of this .avsc, .proto or .json file, which is registered as
-    /// TOPIC-value. May be repeated
-    #[arg(long = "feed-schema", value_name = "TOPIC=FILE", value_parser = feed)]
-    pub(crate) feed_schemas: Vec<(String, PathBuf)>,
-    /// The same for the keys, whose schema is registered as TOPIC-key. May be repeated
-    #[arg(long = "feed-key-schema", value_name = "TOPIC=FILE", value_parser = feed)]
-    pub(crate) feed_key_schemas: Vec<(String, PathBuf)>,
-    /// How many faults are played side by side, for a program whose copies share no port, file or database
-    #[arg(short, long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
-    pub(crate) jobs: u8,
-    /// How long the program may make no progress, at its start or while its result is incomplete
-    #[arg(long, value_name = "DURATION", default_value = "90s", value_parser = duration)]
-    pub(crate) timeout: Duration,
     /// A broker setting with its Kafka name. May be repeated
     #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) properties: Vec<Property>,
-    /// Write the report as JSON
-    #[arg(long, value_name = "FILE")]
-    pub(crate) json: Option<PathBuf>,
-    /// Write the report as one HTML file, with a timeline of faults, leaders and the rate of each client
-    #[arg(long, value_name = "FILE")]
-    pub(crate) html: Option<PathBuf>,
-    /// Write the report as JUnit XML, with one test case for each fault
-    #[arg(long, value_name = "FILE")]
-    pub(crate) junit: Option<PathBuf>,
-    /// Keep all output of the program, in one file for each run
-    #[arg(long, value_name = "DIR")]
-    pub(crate) logs: Option<PathBuf>,
-    /// The program and its arguments
-    #[arg(last = true, value_name = "COMMAND")]
-    pub(crate) command: Vec<String>,
-    /// Whether `command` is one script for the shell, as a string in milena.toml is.
-    #[arg(skip)]
-    pub(crate) is_shell_command: bool,
-    /// Where the program and the shell commands run; `None` for the current directory.
-    #[arg(skip)]
-    pub(crate) working_dir: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum FeedFormat {
-    /// Each line is the value of a record
-    Values,
-    /// Each line is a JSON object with a payload, and optionally a key and headers
-    Records,
-}
-
-/// How a run is judged. The code that plays the faults never gets these options, so none of them can make a fault milder.
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Comparison")]
-pub(crate) struct ComparisonArgs {
-    /// Leave a topic out of the result, such as one for metrics or retries. The faults still hit it. May be repeated
-    #[arg(long = "ignore-topic", value_name = "TOPIC", value_parser = topic_name)]
-    pub(crate) ignored_topics: Vec<String>,
-    /// Leave a JSON field out of the comparison, such as meta.attempt, or @key for the key. May be repeated
-    #[arg(long = "ignore-field", value_name = "PATH")]
-    pub(crate) ignored_fields: Vec<String>,
-    /// The JSON field with a unique id in each fed line. An output that contains such ids, such as bundles or digests, is then compared only
-    /// by the set of its ids
-    #[arg(long, value_name = "PATH")]
-    pub(crate) id_field: Option<String>,
-    /// Compare the whole records of a topic, the latest value of each key, or only the keys. May be repeated [default: the strictest form in
-    /// which the runs without faults agree]
-    #[arg(long, value_name = "TOPIC=records|latest|keys", value_parser = compare)]
-    pub(crate) compare: Vec<(String, CompareMode)>,
-    /// Accept a missing record if the program has written it to this topic instead. May be repeated
-    #[arg(long = "dead-letter-topic", value_name = "TOPIC", value_parser = topic_name)]
-    pub(crate) dead_letter_topics: Vec<String>,
-    /// Fail if a record is written twice
-    #[arg(long)]
-    pub(crate) exactly_once: bool,
-    /// Fail if a client stalls for longer, such as 10s
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
-    pub(crate) max_stall: Option<Duration>,
-}
-
-/// What is compared in a topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CompareMode {
-    Records,
-    /// Records without their numbers of copies, for a program that writes duplicates even without faults.
-    Distinct,
-    /// The latest value of each key.
-    Latest,
-    Keys,
-    /// The ids of `--id-field`.
-    Ids,
-}
-
-fn scenario() -> PossibleValuesParser {
-    let faults = Fault::all().map(|fault| PossibleValue::new(fault.name()).help(fault.description()));
-    PossibleValuesParser::new(
-        faults.chain([PossibleValue::new(Scenario::ClientCrashes.name()).help("all crashes that apply")]),
-    )
-}
-
-fn topic_name(text: &str) -> Result<String, String> {
-    let topic: TopicSpec = text.parse()?;
-    if topic.name == text {
-        Ok(topic.name)
-    } else {
-        Err(format!("`{text}` is no topic name: set partitions with --topic"))
-    }
-}
-
-fn feed(text: &str) -> Result<(String, PathBuf), String> {
-    let (topic, file) = text.split_once('=').ok_or("expected TOPIC=FILE, such as orders=orders.jsonl")?;
-    Ok((topic_name(topic)?, file.into()))
-}
-
-fn compare(text: &str) -> Result<(String, CompareMode), String> {
-    let (topic, mode) = match text.split_once('=') {
-        Some((topic, "records")) => (topic, CompareMode::Records),
-        Some((topic, "latest")) => (topic, CompareMode::Latest),
-        Some((topic, "keys")) => (topic, CompareMode::Keys),
-        _ => return Err("expected TOPIC=records, TOPIC=latest or TOPIC=keys".to_owned()),
-    };
-    Ok((topic_name(topic)?, mode))
-}
-
-fn dependency_port(text: &str) -> Result<(String, u16), &'static str> {
-    match text.split_once('=').map(|(name, port)| (name, port.parse())) {
-        Some((name, Ok(port @ 1..))) => Ok((name.to_owned(), port)),
-        _ => Err("expected NAME=PORT, such as db=5432"),
-    }
-}
-
-fn assignment(text: &str) -> Result<(String, String), &'static str> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("expected NAME=VALUE, such as DATABASE_URL=postgres://{db}/billing"),
-    }
-}
-
-fn variable(text: &str) -> Result<String, &'static str> {
-    if text.is_empty() || text.contains('=') {
-        Err("expected only the name of a variable")
-    } else {
-        Ok(text.to_owned())
-    }
-}
-
-fn duration(text: &str) -> Result<Duration, &'static str> {
-    let millis = super::groups::duration(text).map_err(|_| "expected a duration such as 10s or 500ms")?;
-    Ok(Duration::from_millis(millis.unsigned_abs()))
+    #[command(flatten)]
+    pub(crate) comparison: ComparisonArgs,
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use milena::consumer::OffsetReset;
 use milena::{Consumer, Producer, Record};
-use milena_broker::scenario::{Program, Scenario};
+use milena_broker::internal::Program;
+use milena_broker::scenario::Scenario;
 use milena_broker::{EmbeddedCluster, NewRecord};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde_json::Value;

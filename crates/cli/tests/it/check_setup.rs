@@ -1,7 +1,7 @@
 //! How `milena check` takes a service and reports to a CI system: containers, samples, logins, milena.toml and JUnit.
 
 use milena::{Producer, Record};
-use milena_broker::scenario::ClientTraffic;
+use milena_broker::internal::ClientTraffic;
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use milena_protocol::{ApiKey, ErrorCode};
 use rustix::process::Signal;

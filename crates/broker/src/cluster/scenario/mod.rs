@@ -8,7 +8,7 @@ mod catalog;
 mod extra_member;
 mod group_faults;
 mod runner;
-mod supervision;
+pub(crate) mod supervision;
 
 use std::fmt;
 use std::future::IntoFuture;
@@ -19,13 +19,12 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use self::runner::{EarlyEnd, ScenarioRunner};
+use self::supervision::Program;
 use super::{ClusterError, EmbeddedCluster};
 use crate::faults::journal::to_millis;
 use crate::tasks::MAX_TIMEOUT;
 
 pub use self::catalog::{PlayedScenario, Scenario, UnknownScenario};
-pub use self::supervision::{ClientTraffic, ExpiredSessions, Program, ReadHistory};
-pub use crate::faults::journal::RequestCounts;
 
 /// How long a scenario waits for a client by default. This is longer than the timeouts of the common libraries.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -105,6 +104,7 @@ impl<'a> Play<'a> {
 
     /// Lets the scenario start a program. The caller then judges whether the program recovers, so the scenario does not fail if a client
     /// stays idle.
+    #[doc(hidden)]
     pub fn program(mut self, program: &'a dyn Program) -> Self {
         self.program = Some(program);
         self

@@ -1,5 +1,7 @@
 //! What the supervisor of a program, such as `milena check`, needs from the cluster. All clients of the cluster belong to that program,
 //! except for those of the [`tool_listener`](crate::EmbeddedClusterBuilder::tool_listener).
+//!
+//! None of this is a part of the stable API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -70,6 +72,7 @@ pub struct ExpiredSessions {
 
 impl EmbeddedCluster {
     /// Returns what the clients have done since the [journal started](Self::start_journal).
+    #[doc(hidden)]
     pub fn traffic(&self) -> ClientTraffic {
         let (status, state) = (self.journal.status(), self.registry.cluster_state());
         let mut traffic = ClientTraffic {
@@ -99,11 +102,13 @@ impl EmbeddedCluster {
 
     /// Whether a client has joined this group, or has committed offsets for it, since the [journal started](Self::start_journal). The
     /// groups of tools do not count.
+    #[doc(hidden)]
     pub fn is_group_of_clients(&self, group: &str) -> bool {
         self.journal.has_seen_group(group)
     }
 
     /// Returns the deliveries and commits since the [journal started](Self::start_journal), by topic and partition.
+    #[doc(hidden)]
     pub fn read_history(&self) -> BTreeMap<(String, i32), ReadHistory> {
         let mut histories = BTreeMap::<_, ReadHistory>::new();
         for event in self.journal.copy().unwrap_or_default().events {
@@ -130,6 +135,7 @@ impl EmbeddedCluster {
     }
 
     /// Records that the program is down until the guard is dropped. The report shows this time as a fault, and not as a stall.
+    #[doc(hidden)]
     pub fn record_downtime(&self, description: &str) -> FaultGuard {
         self.guard(description.to_owned(), FaultScope::Crash, Vec::new(), None)
     }
@@ -139,6 +145,7 @@ impl EmbeddedCluster {
     ///
     /// # Errors
     /// [`ClusterError::TimedOut`] if a coordinator is missing for 30 s.
+    #[doc(hidden)]
     pub async fn expire_sessions(&self) -> Result<ExpiredSessions, ClusterError> {
         self.journal.forget_positions();
         let members = self.expire_members(None).await?;

@@ -1,0 +1,303 @@
+//! [`Check`]: checks the services of a command line one after the other, and writes their reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use indicatif::HumanDuration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::args::fault::Fault;
+use crate::args::{CheckArgs, ComparisonArgs};
+use crate::checker::Checker;
+use crate::error::{CheckUsageError, usage_error};
+use crate::feed_file::FeedReader;
+use crate::junit::JunitReport;
+use crate::outcome::{CommandLine, REFERENCE, RunOutcome};
+use crate::printer::Printer;
+use crate::progress::Progress;
+use crate::report::{CheckReport, RunReport};
+use crate::rules::judgement::{CheckVerdict, Fact};
+use crate::secrets::Secrets;
+use crate::service::ServiceOptions;
+use crate::setup::Setup;
+
+/// The checks of all services that a command line names. Their options are valid, and their input has been read.
+pub struct Check {
+    services: Vec<ServiceCheck>,
+    printer: &'static dyn Printer,
+}
+
+/// How a [`Check`] has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckEnd {
+    /// With the worst verdict of all services.
+    Finished(CheckVerdict),
+    /// The user has interrupted it. The reports have what was known by then.
+    Interrupted,
+}
+
+/// The check of one service.
+struct ServiceCheck {
+    setup: Arc<Setup>,
+    comparison: ComparisonArgs,
+    line: CommandLine,
+    secrets: Secrets,
+    report: CheckReport,
+}
+
+impl Check {
+    /// Validates the options of all services, and reads their input. A mistake in the options of the last service must not show only after
+    /// the check of the first one.
+    ///
+    /// `is_service_named` says whether the command line names the service. Otherwise the commands that repeat a fault have to add it.
+    ///
+    /// # Errors
+    /// [`CheckUsageError`].
+    pub async fn prepare(
+        options: Vec<ServiceOptions>,
+        is_service_named: bool,
+        reader: &'static dyn FeedReader,
+        printer: &'static dyn Printer,
+    ) -> anyhow::Result<Self> {
+        let mut services = Vec::new();
+        for service in options {
+            services.push(ServiceCheck::new(service, is_service_named, reader, printer).await?);
+        }
+        require_own_reports(&services).map_err(usage_error)?;
+        Ok(Self { services, printer })
+    }
+
+    /// Makes all runs, prints their verdicts, and writes the reports. It ends early when a call of `interruption` returns.
+    ///
+    /// # Errors
+    /// [`CheckUsageError`] if a mistake in the options shows only in a run; or a report cannot be written.
+    pub async fn run(self, interruption: impl AsyncFn()) -> anyhow::Result<CheckEnd> {
+        let Self { services: mut checks, printer } = self;
+        let has_several = checks.len() > 1;
+
+        let mut ended = Ok(());
+        for (index, check) in checks.iter_mut().enumerate() {
+            if has_several {
+                let gap = if index > 0 { "\n" } else { "" };
+                let name = printer.escape_name(check.report.service.as_deref().unwrap_or_default());
+                printer.print(&format!("{gap}[check.{name}]\n"))?;
+            }
+            ended = check.run(interruption()).await;
+            let ends_at_failure =
+                check.setup.args.fail_fast && check.report.verdict() == CheckVerdict::Failed;
+            if ended.is_err() || !check.report.unfinished.is_empty() {
+                break;
+            } else if ends_at_failure {
+                for later in &mut checks[index + 1..] {
+                    later.report.left_out.insert("--fail-fast", std::mem::take(&mut later.report.unfinished));
+                }
+                break;
+            }
+        }
+
+        // A CI system kills the check a few seconds after it has interrupted it, so the reports come before the containers.
+        let written = write_reports(&mut checks);
+        for engine in checks.iter().filter_map(|check| check.setup.container_engine.as_ref()) {
+            engine.remove_all().await;
+        }
+        ended.and(written)?;
+
+        let worst =
+            checks.iter().map(|check| check.report.verdict()).max().unwrap_or(CheckVerdict::Undecided);
+        if has_several {
+            let verdict = |ServiceCheck { report, .. }: &ServiceCheck| {
+                format!("{} {}", report.service.as_deref().unwrap_or_default(), report.verdict())
+            };
+            let verdicts: Vec<_> = checks.iter().map(verdict).collect();
+            let verdicts = printer.escape_name(&verdicts.join(", "));
+            printer.print(&format!("\nVerdict of all services: {worst} ({verdicts}).\n"))?;
+        }
+        let is_interrupted = checks.iter().any(|check| !check.report.unfinished.is_empty());
+        Ok(if is_interrupted { CheckEnd::Interrupted } else { CheckEnd::Finished(worst) })
+    }
+}
+
+/// Returns the exit code that the command has after this check alone.
+fn exit_code(report: &CheckReport) -> u8 {
+    match report.verdict() {
+        _ if !report.unfinished.is_empty() => 130,
+        CheckVerdict::Passed => 0,
+        CheckVerdict::Failed => 1,
+        CheckVerdict::Undecided => 3,
+    }
+}
+
+impl ServiceCheck {
+    async fn new(
+        options: ServiceOptions,
+        is_service_named: bool,
+        reader: &'static dyn FeedReader,
+        printer: &'static dyn Printer,
+    ) -> anyhow::Result<Self> {
+        let secrets = Secrets::of(&options);
+        let ServiceOptions { name: service, args, comparison, settings, .. } = options;
+        let setup = async {
+            ensure!(comparison.id_field.is_none() || !args.feeds.is_empty(), "--id-field needs --feed");
+            Setup::new(args, settings, &comparison.dead_letter_topics, reader, printer).await
+        };
+        let table = service.as_ref().map(|name| format!("[check.{name}]: ")).unwrap_or_default();
+        let setup =
+            setup.await.map_err(|error| usage_error(table + &secrets.hide(&printer.describe(&error))))?;
+        let line = CommandLine {
+            words: std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect(),
+            unnamed_service: service.clone().filter(|_| !is_service_named),
+        };
+        let report = CheckReport {
+            service,
+            command: setup.args.command.iter().map(|word| secrets.hide(word)).collect(),
+            seed: setup.seed,
+            unfinished: vec![REFERENCE],
+            ..CheckReport::default()
+        };
+        Ok(Self { setup: Arc::new(setup), comparison, line, secrets, report })
+    }
+
+    /// Makes all runs, unless it is interrupted, and prints the summary.
+    async fn run(&mut self, interruption: impl Future<Output = ()>) -> anyhow::Result<()> {
+        let progress = Arc::new(Progress::start(self.setup.printer, self.secrets.clone())?);
+        let mut tasks = JoinSet::new();
+        let checked = tokio::select! {
+            checked = Box::pin(self.play_all(&progress, &mut tasks)) => checked,
+            () = interruption => Ok(()),
+            never = progress.break_silence() => match never {},
+        };
+        // Kills the programs that still run.
+        tasks.shutdown().await;
+        progress.finish();
+        match checked {
+            Ok(()) => progress.print(&format!("\n{}\n", self.report.summary())),
+            Err(error) if error.is::<CheckUsageError>() => {
+                Err(usage_error(self.secrets.hide(&self.setup.printer.describe(&error))))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Prints each verdict as soon as it is known.
+    async fn play_all(
+        &mut self,
+        progress: &Arc<Progress>,
+        tasks: &mut JoinSet<anyhow::Result<(RunOutcome, Duration)>>,
+    ) -> anyhow::Result<()> {
+        let mut checker = Checker::new(Arc::clone(&self.setup), &self.comparison, Arc::clone(progress));
+        let started_at = Instant::now();
+        let (reference, can_play) = checker.establish_reference().await?;
+        self.publish(reference, started_at.elapsed(), progress)?;
+        if !can_play {
+            return Ok(());
+        }
+        let faults = self.choose_faults(&checker, progress)?;
+        self.report.unfinished = faults.iter().map(|fault| fault.name()).collect();
+
+        let (checker, total, mut waiting) = (Arc::new(checker), faults.len(), faults.iter().copied());
+        let CheckArgs { jobs, attempts, fail_fast, .. } = self.setup.args;
+        let estimate = |unfinished: &[&str]| {
+            let left = faults.iter().filter(|fault| unfinished.contains(&fault.name()));
+            let once: Duration = left.map(|fault| checker.profile.estimate(*fault)).sum();
+            HumanDuration(once * u32::from(attempts) / u32::from(jobs))
+        };
+        if !progress.has_terminal() && total > 1 {
+            let time = estimate(&self.report.unfinished);
+            progress.say(&format!("playing {total} faults, which takes about {time} if they pass"));
+        }
+        loop {
+            for fault in waiting.by_ref().take(usize::from(jobs) - tasks.len()) {
+                let (checker, started_at) = (Arc::clone(&checker), Instant::now());
+                tasks.spawn(async move { Ok((checker.check_fault(fault).await?, started_at.elapsed())) });
+            }
+            let (done, time) = (total - self.report.unfinished.len(), estimate(&self.report.unfinished));
+            progress.show_total(&format!("{done} of {total} faults done, about {time} left"));
+            let Some(ended) = tasks.join_next().await else { return Ok(()) };
+            let (run, time) = ended??;
+            let has_failed = run.judgement.verdict == CheckVerdict::Failed;
+            self.publish(run, time, progress)?;
+            if has_failed && fail_fast && !self.report.unfinished.is_empty() {
+                self.report.left_out.insert("--fail-fast", std::mem::take(&mut self.report.unfinished));
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the faults to play, and tells the report about the others.
+    fn choose_faults(&mut self, checker: &Checker, progress: &Progress) -> anyhow::Result<Vec<Fault>> {
+        let CheckArgs { scenarios, dependencies, observe, .. } = &checker.setup.args;
+        let (selection, mut faults) = (checker.setup.selection(), Vec::new());
+        for fault in selection.faults() {
+            let reason = checker.profile.reason_to_skip(fault, checker.setting());
+            // The steps at a dependency are counted only if a fault needs them.
+            let is_uncounted = matches!(fault, Fault::Dependency(_)) && !dependencies.is_empty();
+            match (reason, selection.option_against(fault)) {
+                (_, Some(option)) if reason.is_none() || is_uncounted => {
+                    self.report.left_out.entry(option).or_default().push(fault.name());
+                }
+                (None, _) => faults.push(fault),
+                (Some(reason), None) if scenarios.iter().any(|name| name == fault.name()) => {
+                    let mut run = Checker::new_outcome(Some(fault));
+                    run.judgement.add(CheckVerdict::Undecided, Fact::NotApplicable(reason));
+                    self.publish(run, Duration::ZERO, progress)?;
+                }
+                // Most programs have no dependency, so only those that evidently have one are told.
+                _ if matches!(fault, Fault::Dependency(_))
+                    && dependencies.is_empty()
+                    && observe.is_none() => {}
+                (Some(reason), _) => self.report.skipped.entry(reason).or_default().push(fault.name()),
+            }
+        }
+        Ok(faults)
+    }
+
+    fn publish(&mut self, run: RunOutcome, time: Duration, progress: &Progress) -> anyhow::Result<()> {
+        let fault = Some(run.scenario).filter(|name| *name != REFERENCE);
+        let repeat = self.line.repeat(fault, self.setup.seed, &self.secrets);
+        let run = RunReport::new(run, &repeat, time, &self.secrets);
+        self.report.unfinished.retain(|name| *name != run.scenario);
+        let text = run.to_string();
+        self.report.runs.push(run);
+        progress.print(&text)
+    }
+}
+
+/// Only a JUnit report can hold several services.
+fn require_own_reports(checks: &[ServiceCheck]) -> anyhow::Result<()> {
+    let mut paths = BTreeSet::new();
+    for CheckArgs { json, html, logs, .. } in checks.iter().map(|check| &check.setup.args) {
+        for path in [json, html, logs].into_iter().flatten() {
+            ensure!(
+                paths.insert(path),
+                "{} would be written twice: name one service, or give each its own json, html and logs in milena.toml",
+                path.display()
+            );
+        }
+    }
+    Ok(())
+}
+
+fn write_reports(checks: &mut [ServiceCheck]) -> anyhow::Result<()> {
+    let mut suites = BTreeMap::<&PathBuf, Vec<&CheckReport>>::new();
+    for ServiceCheck { setup, report, .. } in checks {
+        report.exit_code = exit_code(report);
+        if let Some(path) = &setup.args.json {
+            write_report(path, &serde_json::to_string_pretty(report)?)?;
+        }
+        if let Some(path) = &setup.args.html {
+            write_report(path, &report.to_html())?;
+        }
+        if let Some(path) = &setup.args.junit {
+            suites.entry(path).or_default().push(report);
+        }
+    }
+    suites.iter().try_for_each(|(path, reports)| write_report(path, &JunitReport(reports).to_string()))
+}
+
+fn write_report(path: &Path, text: &str) -> anyhow::Result<()> {
+    std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+}

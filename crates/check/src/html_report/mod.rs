@@ -1,0 +1,231 @@
+//! The report as one HTML file without a script, for `milena check --html` and `milena cluster report --html`.
+
+mod escaped;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+use std::cmp::Reverse;
+use std::fmt::{self, Display, Formatter};
+
+use indicatif::HumanCount;
+use milena_broker::report::{ClientSummary, Evidence, Finding, FindingKind, Report, Verdict};
+
+pub(crate) use self::escaped::Escaped;
+use self::timeline::{seconds, write_timeline};
+
+/// The head of the HTML file. Its content security policy keeps the file from loading or running anything, even if a text was not escaped.
+const HEAD: &str = r#"<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
+<meta http-equiv="content-security-policy" content="default-src 'none'; style-src 'unsafe-inline'">"#;
+
+/// Returns the file of `milena cluster report --html`, which has one section for all clients. `summary` is its headline.
+pub fn cluster_report_html(report: &Report, summary: &str) -> String {
+    let runs = vec![HtmlRun::new("All clients", report)];
+    HtmlReport { title: "milena cluster report", command: "", verdict: report.verdict, summary, runs }
+        .to_string()
+}
+
+/// One section of the file: a cluster with its report.
+pub(crate) struct HtmlRun<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) description: &'a str,
+    pub(crate) verdict: Verdict,
+    pub(crate) report: &'a Report,
+    pub(crate) notes: &'a [String],
+    pub(crate) program_failure: Option<&'a str>,
+    /// The end of the program's output.
+    pub(crate) output_tail: &'a str,
+}
+
+impl<'a> HtmlRun<'a> {
+    /// Creates a section without a program.
+    pub(crate) fn new(name: &'a str, report: &'a Report) -> Self {
+        let verdict = report.verdict;
+        Self { name, description: "", verdict, report, notes: &[], program_failure: None, output_tail: "" }
+    }
+
+    /// Returns the most important sentence.
+    fn headline(&self) -> Option<&str> {
+        let findings = &self.report.findings;
+        let failing = findings.iter().find(|finding| finding.fails).map(|finding| &*finding.summary);
+        let other = self.report.gaps.first().or(findings.first().map(|finding| &finding.summary));
+        self.program_failure.or(failing).or(other.or(self.notes.first()).map(String::as_str))
+    }
+}
+
+/// The content of the file.
+pub(crate) struct HtmlReport<'a> {
+    pub(crate) title: &'a str,
+    /// The program that was tested.
+    pub(crate) command: &'a str,
+    pub(crate) verdict: Verdict,
+    /// Its first line stands out in the colour of the verdict.
+    pub(crate) summary: &'a str,
+    pub(crate) runs: Vec<HtmlRun<'a>>,
+}
+
+impl Display for HtmlReport<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let (title, style) = (Escaped(self.title), include_str!("style.css"));
+        writeln!(f, "{HEAD}<title>{title}</title><style>{style}</style>")?;
+        let (headline, rest) = self.summary.split_once('\n').unwrap_or((self.summary, ""));
+        write!(f, "<main><header><h1>{title}</h1>")?;
+        if !headline.is_empty() {
+            write!(f, r#"<p class="verdict {}">{}</p>"#, verdict_class(self.verdict), Escaped(headline))?;
+        }
+        writeln!(
+            f,
+            "<p><code>{}</code></p><p>{}</p></header>",
+            Escaped(self.command),
+            Escaped(rest.trim_end())
+        )?;
+        // The failures come first, then the other runs that have not passed. Each of the two halves has an overview of its own.
+        let mut runs: Vec<_> = self.runs.iter().enumerate().collect();
+        runs.sort_by_key(|(_, run)| Reverse(run.verdict));
+        for half in
+            runs.chunk_by(|(_, a), (_, b)| (a.verdict == Verdict::Passed) == (b.verdict == Verdict::Passed))
+        {
+            if half.len() > 1 {
+                write_overview(f, half)?;
+            }
+            half.iter().try_for_each(|(index, run)| write_run(f, *index, run))?;
+        }
+        writeln!(f, "</main></html>")
+    }
+}
+
+fn write_overview(f: &mut Formatter<'_>, runs: &[(usize, &HtmlRun<'_>)]) -> fmt::Result {
+    f.write_str(r#"<nav class="card" aria-label="Scenarios">"#)?;
+    for (index, run) in runs {
+        let (name, headline) = (Escaped(run.name), Escaped(run.headline().unwrap_or_default()));
+        let verdict = verdict_tag(run.verdict);
+        writeln!(
+            f,
+            r##"<a href="#run-{index}"><b>{name}</b><span>{verdict}</span><span>{headline}</span></a>"##
+        )?;
+    }
+    f.write_str("</nav>")
+}
+
+fn verdict_class(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Passed => "ok",
+        Verdict::Failed => "bad",
+        Verdict::NotTested => "",
+        _ => "warn",
+    }
+}
+
+fn verdict_tag(verdict: Verdict) -> String {
+    format!(r#"<span class="tag {}">{}</span>"#, verdict_class(verdict), Escaped(verdict))
+}
+
+fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Result {
+    let (name, verdict, description) =
+        (Escaped(run.name), verdict_tag(run.verdict), Escaped(run.description));
+    write!(f, r#"<section class="card" id="run-{index}"><header><h2>{name}</h2>{verdict}"#)?;
+    writeln!(f, r#"<span class="muted">{description}</span></header>"#)?;
+    if let Some(failure) = run.program_failure {
+        write_remark(f, "bad", "result", failure)?;
+    }
+    for finding in &run.report.findings {
+        write_finding(f, finding)?;
+    }
+    for gap in &run.report.gaps {
+        write_remark(f, "warn", "incomplete", gap)?;
+    }
+    for note in run.notes {
+        write_remark(f, "", "note", note)?;
+    }
+    write_timeline(f, run.report)?;
+    write_clients(f, &run.report.clients)?;
+    if !run.output_tail.is_empty() {
+        let (open, tail) =
+            (if run.program_failure.is_some() { " open" } else { "" }, Escaped(run.output_tail));
+        write!(f, r#"<details class="part"{open}><summary>The end of the program's output</summary>"#)?;
+        writeln!(f, "<pre>{tail}</pre></details>")?;
+    }
+    f.write_str("</section>")
+}
+
+fn write_remark(f: &mut Formatter<'_>, class: &str, kind: &str, text: &str) -> fmt::Result {
+    let text = Escaped(text);
+    writeln!(
+        f,
+        r#"<div class="finding"><span class="tag {class}">{kind}</span><div><p>{text}</p></div></div>"#
+    )
+}
+
+fn write_finding(f: &mut Formatter<'_>, finding: &Finding) -> fmt::Result {
+    let (class, kind) = finding_tag(finding);
+    write!(f, r#"<div class="finding"><span class="tag {class}">{kind}</span><div>"#)?;
+    write!(f, "<p><b>{}</b></p>", Escaped(&finding.summary))?;
+    if let Some(cause) = &finding.cause {
+        let guess = if finding.is_guess { r#" <span class="tag">a guess</span>"# } else { "" };
+        write!(f, "<p>{}{guess}</p>", Escaped(cause))?;
+    }
+    if let Some(advice) = &finding.advice {
+        write!(f, r#"<p class="advice">{}</p>"#, Escaped(advice))?;
+    }
+    if !finding.evidence.is_empty() {
+        f.write_str("<details><summary>Evidence</summary><ul>")?;
+        finding.evidence.iter().try_for_each(|evidence| write_evidence(f, evidence))?;
+        f.write_str("</ul></details>")?;
+    }
+    writeln!(f, "</div></div>")
+}
+
+/// Returns the class and the word for a finding.
+fn finding_tag(finding: &Finding) -> (&'static str, &'static str) {
+    let class = if finding.fails { "bad" } else { "warn" };
+    match finding.kind {
+        FindingKind::Lost => (class, "lost"),
+        FindingKind::Skipped => (class, "skipped"),
+        FindingKind::Missing => (class, "missing"),
+        FindingKind::Duplicated => (class, "duplicated"),
+        FindingKind::Stalled => (class, "stalled"),
+        FindingKind::LeftOpen => (class, "left open"),
+        FindingKind::NotTested => ("", "not tested"),
+        _ => (class, "other"),
+    }
+}
+
+fn write_evidence(f: &mut Formatter<'_>, evidence: &Evidence) -> fmt::Result {
+    write!(f, "<li><code>{}-{}</code>", Escaped(&evidence.topic), evidence.partition)?;
+    match evidence.offsets {
+        Some((first, last)) if first == last => write!(f, ", offset {first}")?,
+        Some((first, last)) => write!(f, ", offsets {first} to {last}")?,
+        None => {}
+    }
+    match (evidence.from_ms.map(seconds), evidence.to_ms.map(seconds)) {
+        (Some(from), Some(to)) if from != to => write!(f, ", from {from} to {to}")?,
+        (Some(at), _) | (_, Some(at)) => write!(f, ", at {at}")?,
+        (None, None) => {}
+    }
+    f.write_str("</li>")
+}
+
+fn write_clients(f: &mut Formatter<'_>, clients: &[ClientSummary]) -> fmt::Result {
+    if clients.is_empty() {
+        return Ok(());
+    }
+    f.write_str(r#"<div class="part scroll" tabindex="0"><table><tr><th>Client<th>On the wire"#)?;
+    f.write_str(r#"<th class="num">Written<th class="num">Read<th class="num">Commits"#)?;
+    for client in clients {
+        let acks =
+            client.acks.map(|acks| if acks < 0 { "acks=all".to_owned() } else { format!("acks={acks}") });
+        let flags = [
+            (client.is_idempotent, "idempotent"),
+            (client.acks.is_some() && !client.is_idempotent, "not idempotent"),
+            (client.is_transactional, "transactions"),
+            (client.reads_committed, "read_committed"),
+        ];
+        let flags = flags.into_iter().filter_map(|(is_set, word)| is_set.then_some(word));
+        let settings: Vec<&str> = acks.as_deref().into_iter().chain(flags).collect();
+        write!(f, "<tr><td>{}<td>{}", Escaped(&client.name), settings.join(", "))?;
+        for number in [client.records_written, client.offsets_read, client.commits] {
+            write!(f, r#"<td class="num">{}"#, HumanCount(number))?;
+        }
+    }
+    writeln!(f, "</table></div>")
+}

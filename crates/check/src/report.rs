@@ -1,0 +1,252 @@
+//! [`CheckReport`]: what a check publishes, as text, JSON and HTML. All its texts have passed [`Secrets::hide`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use milena_broker::report::{Report, Verdict};
+use serde::Serialize;
+
+use super::outcome::RunOutcome;
+use super::rules::judgement::CheckVerdict;
+use super::secrets::Secrets;
+use super::wording::times;
+use crate::html_report::{HtmlReport, HtmlRun};
+
+/// The content of `--json`.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct CheckReport {
+    /// Its name in milena.toml.
+    pub(super) service: Option<String>,
+    pub(super) command: Vec<String>,
+    pub(super) seed: u64,
+    pub(super) exit_code: u8,
+    /// The runs without faults as one entry, and then one for each fault.
+    pub(super) runs: Vec<RunReport>,
+    /// The faults that do not apply, by the reason.
+    pub(super) skipped: BTreeMap<&'static str, Vec<&'static str>>,
+    /// The faults that apply, by the option that has left them out.
+    pub(super) left_out: BTreeMap<&'static str, Vec<&'static str>>,
+    /// The runs that have no verdict yet. Only an interruption or an error leaves any at the end.
+    pub(super) unfinished: Vec<&'static str>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct RunReport {
+    pub(super) scenario: &'static str,
+    description: &'static str,
+    pub(super) verdict: CheckVerdict,
+    /// The time of all runs that this verdict has needed.
+    pub(super) seconds: f64,
+    pub(super) facts: Vec<String>,
+    advice: Vec<String>,
+    /// One sentence for each time that the fault has stopped the program.
+    stops: Vec<String>,
+    /// What one of the `stops` is called.
+    #[serde(skip)]
+    stop_label: &'static str,
+    missing: u64,
+    unexpected: u64,
+    duplicates: u64,
+    /// The command that plays this run again.
+    repeat: String,
+    /// The end of the program's standard output and standard error.
+    pub(super) output_tail: String,
+    /// Whether that output is likely to explain the verdict.
+    #[serde(skip)]
+    shows_output: bool,
+    /// What the brokers saw.
+    report: Report,
+}
+
+impl CheckReport {
+    /// The worst verdict of its runs. A check that has played no fault, or was interrupted, cannot pass.
+    pub(super) fn verdict(&self) -> CheckVerdict {
+        let is_complete = self.runs.len() > 1 && self.unfinished.is_empty();
+        let best = if is_complete { CheckVerdict::Passed } else { CheckVerdict::Undecided };
+        self.runs.iter().map(|run| run.verdict).fold(best, CheckVerdict::max)
+    }
+
+    /// The content of `--html`.
+    pub(super) fn to_html(&self) -> String {
+        let lines: Vec<Vec<String>> = self.runs.iter().map(RunReport::lines).collect();
+        let runs = self.runs.iter().zip(&lines).map(|(run, lines)| HtmlRun {
+            name: run.scenario,
+            description: run.description,
+            verdict: html_verdict(run.verdict),
+            report: &run.report,
+            notes: lines,
+            program_failure: run
+                .facts
+                .first()
+                .map(String::as_str)
+                .filter(|_| run.verdict == CheckVerdict::Failed),
+            output_tail: &run.output_tail,
+        });
+        let (command, summary) =
+            (self.command.join(" "), format!("{}\n{}", self.verdict_line(), self.not_played_lines()));
+        HtmlReport {
+            title: "milena check",
+            command: &command,
+            verdict: html_verdict(self.verdict()),
+            summary: &summary,
+            runs: runs.collect(),
+        }
+        .to_string()
+    }
+
+    /// The end of the text.
+    pub(super) fn summary(&self) -> String {
+        self.not_played_lines() + &self.verdict_line()
+    }
+
+    fn not_played_lines(&self) -> String {
+        let mut text = String::new();
+        for (reason, names) in &self.skipped {
+            text += &format!("Not played, because {reason}: {}.\n", names.join(", "));
+        }
+        for (option, names) in &self.left_out {
+            text += &format!("Left out by {option}: {}.\n", names.join(", "));
+        }
+        if !self.unfinished.is_empty() {
+            text += &format!("Interrupted before the end of: {}.\n", self.unfinished.join(", "));
+        }
+        text
+    }
+
+    fn verdict_line(&self) -> String {
+        let count = |verdict| self.runs.iter().skip(1).filter(|run| run.verdict == verdict).count();
+        let left_out = match self.left_out.values().map(Vec::len).sum() {
+            0_usize => String::new(),
+            faults => format!(", {faults} left out"),
+        };
+        format!(
+            "Verdict: {}. Faults: {} passed, {} failed, {} undecided{left_out}. Seed: {}.",
+            self.verdict(),
+            count(CheckVerdict::Passed),
+            count(CheckVerdict::Failed),
+            count(CheckVerdict::Undecided),
+            self.seed
+        )
+    }
+}
+
+impl RunReport {
+    pub(super) fn new(outcome: RunOutcome, repeat: &str, time: Duration, secrets: &Secrets) -> Self {
+        let RunOutcome { scenario, description, judgement, stops, rounds, .. } = outcome;
+        Self {
+            scenario,
+            description,
+            verdict: judgement.verdict,
+            seconds: time.as_millis() as f64 / 1_000.0,
+            facts: judgement.facts.iter().map(|fact| secrets.hide(&fact.to_string())).collect(),
+            advice: judgement.advice.iter().map(ToString::to_string).collect(),
+            stops,
+            stop_label: if rounds.iter().all(|round| round.action.stops_program()) {
+                "Stop"
+            } else {
+                "Round"
+            },
+            missing: outcome.missing,
+            unexpected: outcome.unexpected,
+            duplicates: outcome.duplicates,
+            repeat: secrets.hide(repeat),
+            output_tail: secrets.hide(&outcome.output_tail),
+            shows_output: judgement.shows_output,
+            report: outcome.report,
+        }
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let (mut lines, has_passed) = (Vec::new(), self.verdict == CheckVerdict::Passed);
+        if self.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty()) {
+            lines.push(format!("Fault: {}.", self.description));
+            let stops = self.stops.iter().zip(1..);
+            lines.extend(stops.map(|(stop, number)| format!("  {} {number}: {stop}", self.stop_label)));
+        }
+        lines.extend(self.facts.iter().cloned());
+        lines.extend(self.advice.iter().map(|advice| format!("Advice: {advice}")));
+        if !has_passed {
+            lines.push(format!("Repeat: {}", self.repeat));
+        }
+        lines
+    }
+}
+
+impl fmt::Display for RunReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rounds = if self.stops.is_empty() {
+            String::new()
+        } else {
+            format!(" (played {})", times(self.stops.len()))
+        };
+        writeln!(f, "{:<26} {}{rounds}", self.scenario, self.verdict)?;
+        for line in self.lines().iter().flat_map(|text| text.lines()) {
+            writeln!(f, "  {line}")?;
+        }
+        if self.shows_output && !self.output_tail.is_empty() {
+            writeln!(f, "  The end of the program's output:")?;
+            self.output_tail
+                .lines()
+                .try_for_each(|line| writeln!(f, "  | {}", line.replace('\t', "    ")))?;
+        }
+        Ok(())
+    }
+}
+
+fn html_verdict(verdict: CheckVerdict) -> Verdict {
+    match verdict {
+        CheckVerdict::Passed => Verdict::Passed,
+        CheckVerdict::Undecided => Verdict::Incomplete,
+        CheckVerdict::Failed => Verdict::Failed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use CheckVerdict::{Failed, Passed, Undecided};
+
+    use super::super::junit::JunitReport;
+    use super::*;
+
+    fn report(verdicts: &[CheckVerdict]) -> CheckReport {
+        let run = |&verdict| RunReport { scenario: "outage", verdict, ..Default::default() };
+        CheckReport { runs: verdicts.iter().map(run).collect(), ..Default::default() }
+    }
+
+    #[test]
+    fn check_14_check_passes_only_if_a_fault_was_played_and_all_runs_passed() {
+        let cases: [(&[CheckVerdict], _); 5] = [
+            (&[Passed, Passed], Passed),
+            (&[Passed], Undecided),
+            (&[Undecided, Passed], Undecided),
+            (&[Failed], Failed),
+            (&[Passed, Failed, Undecided], Failed),
+        ];
+        for (verdicts, expected) in cases {
+            assert_eq!(report(verdicts).verdict(), expected, "{verdicts:?}");
+        }
+    }
+
+    /// Tries all checks with up to three runs, both finished and interrupted.
+    #[test]
+    fn check_39_junit_report_is_green_exactly_if_the_check_has_passed() {
+        for length in 0..=3 {
+            for number in 0..3_usize.pow(length) {
+                let digit = |place| [Passed, Undecided, Failed][number / 3_usize.pow(place) % 3];
+                let verdicts: Vec<_> = (0..length).map(digit).collect();
+                for unfinished in [vec![], vec!["deploy"]] {
+                    let check = CheckReport { unfinished, ..report(&verdicts) };
+                    let xml = JunitReport(&[&check]).to_string();
+                    let shown = match (xml.contains("<failure"), xml.contains("<error")) {
+                        (true, _) => Failed,
+                        (false, true) => Undecided,
+                        (false, false) => Passed,
+                    };
+                    assert_eq!(shown, check.verdict(), "{xml}");
+                    assert!(check.unfinished.is_empty() || shown != Passed, "{xml}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! [`Secrets`]: keeps the passwords in a check's options out of its reports, which CI systems publish.
+//!
+//! A password is recognised by its place: in a URL, after a name such as `PGPASSWORD`, or after the option of a well-known client. It is then
+//! hidden wherever it occurs, because the program and the shell commands may repeat it in their errors.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use percent_encoding::percent_decode_str;
+use regex_lite::Regex;
+
+use crate::service::ServiceOptions;
+
+const HIDDEN: &str = "[hidden]";
+/// A shorter password is hidden only in its place, because it would occur in a report by chance.
+const MIN_SECRET_CHARS: usize = 4;
+/// The same for the passwords of throw-away databases. Hiding each `postgres` would only reveal that this is the password.
+const COMMON_WORDS: [&str; 12] = [
+    "admin", "example", "false", "guest", "mysql", "password", "postgres", "redis", "root", "secret", "test",
+    "true",
+];
+
+/// The end of the name of a variable, a setting or an option.
+const SECRET_NAME: &str = r"(?i:pass(?:word|wd|phrase)|(?:\b|_)pass|_pwd?|\bpwd|secret|token|credentials?|_auth|user.?info|(?:api|access|secret|private).?key)";
+const VALUE: &str = r#"(?:\\?"([^"\\]+)|'([^']+)|([^\s'"\\&;]+))"#;
+/// The other arguments of a command, before the one that matters.
+const ARGUMENTS: &str = r"\s(?:[^|;&]*?\s)?";
+
+/// In each match, the first group that took part is a password.
+static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
+    let patterns = [
+        r#"://[^\s:/@]*:([^\s/'"]+)@"#.to_owned(),
+        r#"\w:([^\s:/'"]+)@(?:tcp|unix)\("#.to_owned(),
+        format!(r#"{SECRET_NAME}(?:\s*=|\\?":)\s*{VALUE}"#),
+        format!(r"(?:^|\s)--?[\w.-]*{SECRET_NAME}\s+{VALUE}"),
+        format!(r"(?i:authorization|api-?key|-token):\s*(?i:(?:bearer|basic|token)\s+)?{VALUE}"),
+        format!(r"\b(?:mysql|mariadb)\w*{ARGUMENTS}-p{VALUE}"),
+        format!(r"\b(?:redis|valkey)-cli{ARGUMENTS}-a\s+{VALUE}"),
+        format!(r"\b(?:mongosh|mongo|cqlsh){ARGUMENTS}-p\s*{VALUE}"),
+        r#"(?:\bsqlplus\s(?:-\w+\s+)*|jdbc:oracle:\w+:)\w+/([^\s/'"]+)@"#.to_owned(),
+        format!(r"\bsqlcmd{ARGUMENTS}-P\s*{VALUE}"),
+        format!(r#"\bcurl{ARGUMENTS}(?:-\w*u|--user)\s*['"]?[^\s:]*:{VALUE}"#),
+    ];
+    patterns.iter().map(|pattern| Regex::new(pattern).expect("the patterns are constants")).collect()
+});
+
+/// A whole argument that sets a secret. Its value can have any characters, because no shell splits it.
+static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!(r"(?s)^[\w.-]*{SECRET_NAME}=(.+)")).expect("the pattern is a constant")
+});
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Secrets {
+    values: Vec<String>,
+}
+
+impl Secrets {
+    /// Finds the passwords in the options and in the command, whether they come from the command line or from the file.
+    pub(super) fn of(check: &ServiceOptions) -> Self {
+        let (mut arguments, mut scripts) = (Vec::new(), vec![check.args.command.join(" ")]);
+        for (name, value) in check.given.iter().cloned() {
+            let is_script = ["observe", "reset", "drive"].contains(&name.as_str());
+            if is_script { scripts.push(value) } else { arguments.push(value) }
+        }
+        if !check.args.is_shell_command {
+            let words = &check.args.command;
+            arguments.extend(words.windows(2).filter(|pair| pair[0] != "-c").map(|pair| pair[1].clone()));
+        }
+        let mut secrets = Self::find(&arguments, &scripts);
+        // A throw-away database often has the service's name as its password. The reports must still name the service and its files.
+        secrets.values.retain(|value| Some(value) != check.name.as_ref());
+        secrets
+    }
+
+    fn find(arguments: &[String], scripts: &[String]) -> Self {
+        let mut values: Vec<&str> = Vec::new();
+        values.extend(arguments.iter().filter_map(|word| Some(ASSIGNMENT.captures(word)?.get(1)?.as_str())));
+        for text in arguments.iter().chain(scripts) {
+            values.extend(places(text).into_iter().map(|place| &text[place]));
+        }
+        values.retain(|value| {
+            value.chars().count() >= MIN_SECRET_CHARS && !COMMON_WORDS.contains(value) && !is_reference(value)
+        });
+        // The same goes for a password that is also the user, as in `postgres://billing:billing@db`.
+        let texts = || arguments.iter().chain(scripts);
+        values.retain(|value| !texts().any(|text| text.contains(&format!("://{value}:{value}@"))));
+        Self { values: values.into_iter().flat_map(spellings).collect() }
+    }
+
+    /// Returns the text without the known passwords, and without anything else that stands in the place of one.
+    pub(super) fn hide(&self, text: &str) -> String {
+        let mut hidden = places(text);
+        for value in &self.values {
+            hidden.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
+        }
+        hidden.sort_unstable_by_key(|place| place.start);
+        let (mut shown, mut end) = (String::new(), 0);
+        for place in hidden {
+            if place.start >= end {
+                shown += &text[end..place.start];
+                shown += HIDDEN;
+            }
+            end = end.max(place.end);
+        }
+        shown + &text[end..]
+    }
+}
+
+/// A program may print a password as JSON, or after it has decoded a URL.
+fn spellings(password: &str) -> BTreeSet<String> {
+    let json = serde_json::Value::from(password).to_string();
+    let decoded = percent_decode_str(password).decode_utf8_lossy().into_owned();
+    BTreeSet::from([password.to_owned(), json[1..json.len() - 1].to_owned(), decoded])
+}
+
+/// Returns where the text has passwords.
+fn places(text: &str) -> Vec<Range<usize>> {
+    let mut places = Vec::new();
+    for found in PLACES.iter().flat_map(|pattern| pattern.captures_iter(text)) {
+        let Some(value) = found.iter().skip(1).flatten().next() else { continue };
+        // In `psql --password -h db` and `psql --no-password db`, the option has no value.
+        let has_no_value = found[0].contains("--no-")
+            || found[0].ends_with(&format!(" {}", value.as_str())) && value.as_str().starts_with('-');
+        if !has_no_value && !is_reference(value.as_str()) {
+            places.push(value.range());
+        }
+    }
+    places
+}
+
+/// Whether a value only says where the password is, as `$DB_PASSWORD` and `{sasl.password}` do.
+fn is_reference(value: &str) -> bool {
+    let is_variable =
+        |name: &str| name.chars().all(|letter| letter.is_ascii_uppercase() || "_0123456789".contains(letter));
+    let is_shell_reference =
+        value.strip_prefix('$').is_some_and(|rest| rest.starts_with(['{', '(']) || is_variable(rest));
+    is_shell_reference || value == "{sasl.password}"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn check_40_password_is_hidden_in_its_place_and_wherever_it_is_repeated() {
+        let places = [
+            "psql postgres://billing:…@{db}/billing",
+            "redis://:…@cache",
+            "./billing --dsn billing:…@tcp({db})/billing",
+            "jdbc:postgresql://{db}/billing?user=a&password=…&ssl=false",
+            "PGPASSWORD=… psql -c 'select 1'",
+            "psql 'host=db password = …'",
+            "Server=db;Pwd=…;",
+            "docker run -e DB_PASS='…' image",
+            "java -Dspring.datasource.password=… -jar a.jar",
+            r#"PlainLoginModule required username="a" password="…";"#,
+            r#"./billing --config '{"apiKey": "…"}'"#,
+            "./billing --db-password … --verbose",
+            "./billing -token …",
+            "mysql -h {db.host} -u root -p… shop",
+            "redis-cli -p 6379 -a … flushall",
+            "mongosh -u a -p …",
+            "sqlcmd -U sa -P …",
+            "sqlplus -s scott/…@db",
+            "jdbc:oracle:thin:scott/…@db:1521/shop",
+            "DB_PW=… ./billing",
+            "curl -su admin:… localhost",
+            "curl -H 'Authorization: Bearer …' localhost",
+        ];
+        for place in places {
+            for password in ["hunter2", "p@ss-w0rd!", "$ecret+1="] {
+                let fill = |value: &str| place.replace('…', value);
+                let secrets = Secrets::find(&[], &[fill(password)]);
+                assert_eq!(secrets.hide(&fill(password)), fill(HIDDEN));
+                assert_eq!(
+                    secrets.hide(&format!("login with {password} failed")),
+                    "login with [hidden] failed",
+                    "{place}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn check_40_whole_value_of_a_secret_argument_is_hidden() {
+        let argument = "DB_PASSWORD=it's a & b".to_owned();
+        assert_eq!(
+            Secrets::find(std::slice::from_ref(&argument), &[]).hide(&argument),
+            "DB_PASSWORD=[hidden]"
+        );
+    }
+
+    #[test]
+    fn check_40_text_without_a_password_stays() {
+        let texts = [
+            r#"PGPASSWORD="$DB_PASSWORD" psql --no-password shop"#,
+            "psql --password -h db postgres://billing:${DB_PASSWORD}@db",
+            "--set-env KAFKA_PASSWORD={sasl.password} --feed tokens=tokens.jsonl --key-separator : --password-file /run/a",
+            "docker run -p 80:80 postgres:15@sha256:abcd http://api:8080/users/a@b",
+            "password authentication failed; 3 faults passed",
+        ];
+        for text in texts {
+            assert_eq!(Secrets::find(&[], &[text.to_owned()]).hide(text), text);
+        }
+    }
+
+    #[test]
+    fn check_40_common_word_is_hidden_only_in_its_place() {
+        for word in ["postgres", "billing"] {
+            let url = format!("postgres://{word}:{word}@db/{word}");
+            let secrets = Secrets::find(std::slice::from_ref(&url), &[]);
+            assert_eq!(secrets.hide(&url), format!("postgres://{word}:[hidden]@db/{word}"));
+        }
+    }
+
+    #[test]
+    fn check_40_password_is_also_hidden_as_json_and_decoded() {
+        let arguments = [r#"DB_PASSWORD=a"b\c"#, "postgres://u:p%40ss@db"].map(str::to_owned);
+        assert_eq!(
+            Secrets::find(&arguments, &[]).hide(r#"["a\"b\\c", "p@ss"]"#),
+            r#"["[hidden]", "[hidden]"]"#
+        );
+    }
+}
