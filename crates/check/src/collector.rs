@@ -7,7 +7,7 @@ use milena_broker::{EmbeddedCluster, StoredRecord};
 use milena_schemas::dynamic::JsonDecoder;
 use milena_schemas::{Part, SchemaRegistry};
 
-use super::rules::result::{OutputRecord, RunResult, is_streams_topic};
+use super::rules::result::{OutputRecord, RunResult, StreamsApplications};
 use crate::args::CheckArgs;
 
 /// By partition and offset.
@@ -58,10 +58,10 @@ impl Collector {
         &mut self,
         cluster: &EmbeddedCluster,
         args: &CheckArgs,
-        groups: &[String],
+        streams: &StreamsApplications,
     ) -> anyhow::Result<()> {
         for topic in cluster.traffic().written_topics {
-            if args.feeds.iter().any(|(name, _)| *name == topic) || is_streams_topic(&topic, groups) {
+            if args.feeds.iter().any(|(name, _)| *name == topic) || streams.is_internal_topic(&topic) {
                 continue;
             }
             let stored = cluster.committed_records(&topic).await?;

@@ -24,7 +24,7 @@ use super::rules::difference::Difference;
 use super::rules::judgement::Fact;
 use super::rules::plan::{Profile, SlowInput, Tail, Usage, fault_targets};
 use super::rules::reference::Reference;
-use super::rules::result::{RunResult, is_streams_topic};
+use super::rules::result::{RunResult, StreamsApplications};
 use super::rules::steps::StepRound;
 use super::rules::story::{FaultEvent, ProcessEnd, RunHistory};
 use super::rules::verdict::{Guarantee, RunFacts, has_unplanned_outage};
@@ -272,12 +272,12 @@ impl Run<'_> {
         let ClientTraffic {
             requests, awaits_acknowledgements, written_topics, topics_without_acks_all, ..
         } = self.cluster.traffic();
-        let ids: Vec<String> = groups.into_iter().map(|group| group.id).collect();
+        let streams = self.streams_applications().await?;
         let written = self.count_written_records().await?;
         // A fault would wait in vain for a write that the program makes only at its start, before it has any input.
         let is_written_only_at_start = |topic: &str| written_before_feed.get(topic) == written.get(topic);
         let written_topics = fault_targets(written_topics, |topic| {
-            is_streams_topic(topic, &ids) || is_written_only_at_start(topic)
+            streams.is_internal_topic(topic) || is_written_only_at_start(topic)
         });
         run.profile.usage = Usage {
             topics_without_acks_all: &written_topics & &topics_without_acks_all,
@@ -481,8 +481,9 @@ impl Run<'_> {
             let (groups, has_exited) =
                 (self.groups().await?, self.supervisor.status().phase == Phase::Finished);
             let mut sample = self.sample_input(&groups);
-            let ids: Vec<String> = groups.into_iter().map(|group| group.id).collect();
-            collector.read_topics(self.cluster, &self.setup.args, &ids).await?;
+            collector
+                .read_topics(self.cluster, &self.setup.args, &self.streams_applications().await?)
+                .await?;
             // While the program runs, its database may be locked.
             let observe_error =
                 self.setup.observe(self.environment).await.map(|lines| collector.set_lines(lines)).err();
@@ -570,6 +571,10 @@ impl Run<'_> {
         Ok(groups)
     }
 
+    async fn streams_applications(&self) -> anyhow::Result<StreamsApplications> {
+        Ok(StreamsApplications::detect(self.cluster.groups().await?, &self.cluster.traffic().client_ids))
+    }
+
     /// Returns how far the program is with its input.
     pub(super) fn sample_input(&self, groups: &[GroupStatus]) -> Sample {
         let Some(feed) = self.input.feed() else { return Sample { is_fetched: true, ..Sample::default() } };
@@ -619,7 +624,7 @@ impl Run<'_> {
         run.report = self.report().await?;
         self.supervisor.expire_sessions().await?;
         self.supervisor.begin_downtime(FINAL_STOP);
-        collector.read_topics(self.cluster, &self.setup.args, &self.cluster.groups().await?).await?;
+        collector.read_topics(self.cluster, &self.setup.args, &self.streams_applications().await?).await?;
         collector.set_lines(self.setup.observe(self.environment).await?);
         run.difference = self.compare(&collector.result)?.unwrap_or_default();
         Ok(())

@@ -11,7 +11,7 @@ import uuid
 
 from confluent_kafka import KafkaException
 from shop import Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, crash, database
-from shop import copy_through_retry_topic, send_digests, write_bundles
+from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
 from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
 
 
@@ -382,6 +382,10 @@ def hangs_after_a_timeout():
             stopping.wait()
         else:
             commit(consumer)
+
+
+def writes_changelog_after_commit():
+    copy_with_history(commits_before_history=True)
 
 
 main(globals())

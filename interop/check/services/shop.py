@@ -214,6 +214,21 @@ def copy_through_retry_topic(checks_retry_writes):
         commit(consumer)
 
 
+def copy_with_history(commits_before_history):
+    """Also writes each order to a topic whose name looks like that of a changelog of Kafka Streams."""
+    consumer, writer = subscribe(), Writer()
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.flush()
+        if commits_before_history:
+            commit(consumer)
+        for record in batch:
+            writer.send(record.key(), record.value(), "billing-orders-changelog")
+        writer.flush()
+        if not commits_before_history:
+            commit(consumer)
+
+
 def read_customers(timeout):
     """Returns the region of each customer. Reads the topic up to its end, or until a poll with this timeout in seconds is empty."""
     table, regions, finished = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}), {}, set()

@@ -10,7 +10,7 @@ import uuid
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from shop import SETTINGS, Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, database
-from shop import copy_through_retry_topic, send_digests, write_bundles
+from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
 from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
 
 
@@ -199,6 +199,10 @@ def gateway():
 
     serve(accept)
     stopping.wait()
+
+
+def writes_changelog():
+    copy_with_history(commits_before_history=False)
 
 
 main(globals())

@@ -1,6 +1,6 @@
 //! [`RunResult`]: what a program has produced in one run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde_json::Value;
@@ -104,12 +104,33 @@ pub(crate) fn to_text(bytes: &[u8]) -> String {
     }
 }
 
-/// Whether Kafka Streams keeps this topic for itself. Its `application.id` is the id of its group, and the prefix of such topics.
-pub(crate) fn is_streams_topic(topic: &str, groups: &[String]) -> bool {
-    const SUFFIXES: [&str; 4] =
-        ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
-    let mut names = groups.iter().filter_map(|group| topic.strip_prefix(group.as_str()));
-    names.any(|name| {
-        name.starts_with("-KTABLE-FK-JOIN-") || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
-    })
+/// The applications of Kafka Streams in a program, which keep some topics for themselves.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StreamsApplications {
+    /// The `application.id` of each, which is the id of its group, and the prefix of its internal topics.
+    ids: Vec<String>,
+}
+
+impl StreamsApplications {
+    /// The name of a topic proves nothing, because any program can call an output `billing-history-changelog`. But Kafka Streams also names
+    /// its clients after its threads, even if the user has set `client.id`.
+    pub(crate) fn detect(groups: Vec<String>, client_ids: &BTreeSet<String>) -> Self {
+        let is_streams = client_ids.iter().any(|id| id.contains("-StreamThread-"));
+        Self { ids: if is_streams { groups } else { Vec::new() } }
+    }
+
+    /// Whether this topic is a changelog, a repartition topic, or a part of a foreign-key join.
+    pub(crate) fn is_internal_topic(&self, topic: &str) -> bool {
+        const SUFFIXES: [&str; 4] = [
+            "-changelog",
+            "-repartition",
+            "-subscription-registration-topic",
+            "-subscription-response-topic",
+        ];
+
+        let mut names = self.ids.iter().filter_map(|id| topic.strip_prefix(id.as_str())?.strip_prefix('-'));
+        names.any(|name| {
+            name.starts_with("KTABLE-FK-JOIN-") || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+        })
+    }
 }

@@ -34,6 +34,8 @@ pub trait Program: Sync {
 pub struct ClientTraffic {
     /// Whether any client has an open connection.
     pub is_connected: bool,
+    /// The `client.id` of each client that has connected.
+    pub client_ids: BTreeSet<String>,
     /// The numbers of their requests.
     pub requests: RequestCounts,
     /// The reason for the last of the [`rejections`](RequestCounts::rejections).
@@ -77,6 +79,7 @@ impl EmbeddedCluster {
         let (status, state) = (self.journal.status(), self.registry.cluster_state());
         let mut traffic = ClientTraffic {
             is_connected: status.clients.iter().any(|client| client.is_connected),
+            client_ids: status.clients.iter().map(|client| client.name.id.clone()).collect(),
             requests: status.requests,
             last_rejection: status.last_rejection.as_deref().map(str::to_owned),
             last_unsupported_request: status.last_unsupported_request.as_deref().map(str::to_owned),

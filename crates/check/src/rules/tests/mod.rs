@@ -17,7 +17,7 @@ use super::judgement::CheckVerdict::{self, Failed, Passed, Undecided};
 use super::judgement::{Advice, Fact};
 use super::plan::{Profile, Setting, SlowInput, Tail, Usage};
 use super::reference::{CompareOptions, Reference};
-use super::result::{OutputRecord, RunResult, is_streams_topic};
+use super::result::{OutputRecord, RunResult, StreamsApplications};
 use super::steps::StepProfile;
 use super::verdict::{Guarantee, RunFacts, judge};
 use crate::args::CompareMode;
@@ -342,9 +342,20 @@ fn check_21_short_or_repeated_ids_prove_nothing() {
 }
 
 #[test]
-fn check_20_changelog_is_internal_only_with_the_prefix_of_a_group() {
-    let topics = ["app-counts-changelog", "app-counts-repartition", "prices-changelog", "app-output"];
-    assert_eq!(topics.map(|topic| is_streams_topic(topic, &["app".to_owned()])), [true, true, false, false]);
+fn check_44_changelog_is_internal_only_in_kafka_streams_and_with_the_prefix_of_its_group() {
+    let topics = [
+        "app-counts-changelog",
+        "app-counts-repartition",
+        "apples-changelog",
+        "prices-changelog",
+        "app-output",
+    ];
+    let internal = |client_id: &str| {
+        let streams = StreamsApplications::detect(vec!["app".to_owned()], &[client_id.to_owned()].into());
+        topics.map(|topic| streams.is_internal_topic(topic))
+    };
+    assert_eq!(internal("app-1f3a-StreamThread-1-producer"), [true, true, false, false, false]);
+    assert_eq!(internal("rdkafka"), [false; 5]);
 }
 
 /// The reference is `a=1 b=2 c=3`, so `b=0` is a total that is too low.
