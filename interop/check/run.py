@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Tests `milena check` with real services (Unix).
 
-  collection  No sound service may get exit code 1, no faulty one 0, and at most one check in ten may be undecided. That does
-              not count the checks that lack an option on purpose: those must be undecided, and must offer it.
+  collection  Each check must end with the verdict that it names: a sound service passes, a faulty one fails, and a check that lacks an
+              option on purpose is undecided and offers it.
   repeat      Each faulty service must fail with the fault that is meant for it, and the command that the report prints must fail
               again at least four times in five.
   quick       Prints how many faulty services `--quick` finds, and for each fault what it finds and how long it takes to pass. With
@@ -39,6 +39,7 @@ PYTHON_LIBRARIES = {
     "confluent-kafka": "confluent-kafka==2.16.2", "faststream": "faststream[kafka]==0.7.8", "quix": "quixstreams==3.28.1",
     "faust": "faust-streaming==0.15.3 aiokafka==0.14.0", "databases": "confluent-kafka==2.16.2 psycopg2-binary==2.9.13 redis==8.2.1",
 }
+EXIT_CODES = {"passed": 0, "failed": 1, "undecided": 3}
 
 FEED = ["--feed", "orders=orders.jsonl"]
 RESET = [*FEED, "--reset", "rm -f shop.db shop.db-journal"]
@@ -69,6 +70,7 @@ class Service:
     options: list
     library: str
     arguments: list
+    verdict: str = "passed"
     # For a faulty service: the run that must fail.
     fault: str = ""
     orders: int = 1000
@@ -86,15 +88,16 @@ def sound(name, options=FEED):
 
 
 def faulty(name, fault, options=FEED):
-    return Service(name, options, "confluent-kafka", [HERE / "services/faulty.py", name], fault)
+    return Service(name, options, "confluent-kafka", [HERE / "services/faulty.py", name], "failed", fault)
 
 
 def undecided(service, offer):
-    return dataclasses.replace(service, name=f"{service.name}-undecided", fault="", offer=offer)
+    return dataclasses.replace(service, name=f"{service.name}-undecided", verdict="undecided", fault="", offer=offer)
 
 
 def dependent(name, setup, fault="", damage="", options=()):
-    return Service(name, [*setup[1], *options], "databases", [HERE / "services/dependent.py", name], fault, dependencies=setup[0], damage=damage)
+    arguments, verdict = [HERE / "services/dependent.py", name], "failed" if fault else "passed"
+    return Service(name, [*setup[1], *options], "databases", arguments, verdict, fault, dependencies=setup[0], damage=damage)
 
 
 def postgres_sink(program, reset):
@@ -286,7 +289,7 @@ def run_in(directory, service, command):
 
 
 def check(service, args, servers):
-    """Returns the exit code of the service's check, and whether that check did what it must."""
+    """Returns whether the check of the service did what it must."""
     directory, started_at = WORK / (args.label or args.task) / service.name, time.monotonic()
     options = [*service.options, *servers.options(service.dependencies, service.tables), *args.option, "--json", "report.json", "--logs", "logs"]
     if (args.aimed or args.task == "repeat") and service.fault not in ["", "reference"]:
@@ -294,11 +297,11 @@ def check(service, args, servers):
     if args.task == "quick":
         options += ["--quick"]
     code = run_in(directory, service, [milena(), "check", *options, "--", *install(service.library)[0], *service.arguments])
-    runs = json.loads((directory / "report.json").read_text())["runs"] if code in [0, 1, 3] else []
+    runs = json.loads((directory / "report.json").read_text())["runs"] if code in EXIT_CODES.values() else []
     results = [f"{run['scenario']} {run['verdict']} ({run['missing']} missing)" for run in runs if run["verdict"] != "passed"]
-    is_right = code in ([0, 1, 3] if args.task in ["frameworks", "quick"] else [1 if service.fault else 0, 3])
+    is_right = code in EXIT_CODES.values() if args.task in ["frameworks", "quick"] else code == EXIT_CODES[service.verdict]
     if service.offer:
-        is_right = code == 3 and any(service.offer in advice for run in runs for advice in run["advice"])
+        is_right = is_right and any(service.offer in advice for run in runs for advice in run["advice"])
     if service.damage and code == 1:
         facts = [fact for run in runs if run["scenario"] == service.fault for fact in run["facts"]]
         if not any(fact.startswith("The damage") and service.damage in fact for fact in facts):
@@ -313,7 +316,7 @@ def check(service, args, servers):
         is_right = codes.count(1) >= 4
     seconds = time.monotonic() - started_at
     print(f"{service.name:30} exit {code} {'' if is_right else 'WRONG':5} {seconds:4.0f} s  {', '.join(results)}", flush=True)
-    return code, is_right
+    return is_right
 
 
 def print_findings(directory, services):
@@ -351,9 +354,8 @@ def main():
         results = list(pool.map(lambda service: check(service, args, servers), services))
     if args.task == "quick":
         print_findings(WORK / (args.label or args.task), services)
-    wrong, undecided = sum(not is_right for _, is_right in results), sum(code == 3 and not service.offer for service, (code, _) in zip(services, results))
-    print(f"{len(results)} checks: {wrong} wrong, {undecided} undecided")
-    sys.exit(wrong > 0 or undecided * 10 > len(results))
+    print(f"{len(results)} checks: {results.count(False)} wrong")
+    sys.exit(not all(results))
 
 
 if __name__ == "__main__":
