@@ -49,6 +49,8 @@ PRELOAD = [*FEED, "--preload", "customers=customers.txt"]
 EXACTLY_ONCE = [*FEED, "--exactly-once"]
 ID_FIELD = [*FEED, "--id-field", "number"]
 RETRY_TOPIC = [*FEED, "--topic", "orders.retry", "--ignore-topic", "orders.retry"]
+KEYED_FEED = ["--feed", "orders=keyed-orders.txt", "--key-separator", "|"]
+KEYED_DEAD_LETTERS = [*KEYED_FEED, "--dead-letter-topic", "dead-letters"]
 
 PSQL = f'{postgres_program("psql")} "$DATABASE_URL" -qAtc'
 SHOP_TABLES = """
@@ -159,6 +161,7 @@ COLLECTION = [
     sound("offsets-in-database", OBSERVE),
     sound("outbox", RESET),
     sound("writes-dead-letters", [*FEED, "--dead-letter-topic", "dead-letters"]),
+    dataclasses.replace(sound("writes-dead-letters", KEYED_DEAD_LETTERS), name="writes-keyed-dead-letters"),
     sound("writes-changelog"),
     sound("buffers"),
     sound("gateway", DRIVE),
@@ -183,6 +186,7 @@ COLLECTION = [
     faulty("responds-after-flush-timeout", "crash-before-write", DRIVE),
     faulty("skips-after-retries", "refused-writes"),
     faulty("ignores-delivery-errors", "refused-writes"),
+    faulty("keeps-one-dead-letter-per-key", "refused-writes", KEYED_DEAD_LETTERS),
     faulty("checks-only-the-last-write", "refused-writes"),
     faulty("commits-queue-at-revocation", "rebalance", OBSERVE),
     faulty("no-retries", "outage"),
@@ -281,6 +285,7 @@ def run_in(directory, service, command):
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     (directory / "orders.jsonl").write_text("".join(orders(service.orders)))
+    (directory / "keyed-orders.txt").write_text("".join(f"{json.loads(line)['customer']}|{line}" for line in orders(service.orders)))
     (directory / "customers.txt").write_text("".join(f"customer-{number} region-{number % 7}\n" for number in range(40)))
     (directory / "payments.txt").write_text("".join(f"{100 + number}\n" for number in range(service.orders)))
     variables = {**os.environ, **install(service.library)[1], "DATABASE": "shop.db", "PORT": str(free_port())}

@@ -61,7 +61,7 @@ impl fmt::Display for Fact {
                 examples.iter().try_for_each(|example| write!(f, "\n  {example}"))
             }
             Self::Regrouped(source) => write!(f, "The {source} differ from the reference, but they still list all of its inputs."),
-            Self::DiffersBeyondIds(source) => write!(f, "All {source} are there, but that output lacks something else that each run without faults has."),
+            Self::DiffersBeyondIds(source) => write!(f, "All {source} are accounted for, but that output lacks something else that each run without faults has."),
             Self::AdditionalIds(source, total) => write!(f, "Additional {source}: {}, which --id-field allows.", HumanCount(*total)),
             Self::Story(story) => story.fmt(f),
             Self::MissingByStop(stops) => {
@@ -144,6 +144,7 @@ impl fmt::Display for Advice {
             }
             Self::OfBrokers(sentences) => f.write_str(&sentences.join(" ")),
             Self::NameDeadLetterTopic(topic) => write!(f, "If {topic} holds the dead letters of what is missing, add --dead-letter-topic {topic}."),
+            Self::MakeDeadLettersTraceable => write!(f, "The dead letters may account for what is missing, but the check cannot tell which input each of them and each missing result belongs to. Give each line of the input a unique id with at least {MIN_ID_CHARS} characters, and keep it in the results and in the dead letters."),
             Self::Overloaded => f.write_str("The machine is probably overloaded."),
             Self::MoreInput => f.write_str("If the program ran out of work, give it more input."),
             Self::FlushIncompleteBatch => f.write_str("The end of the input is not committed, so what is missing may not be lost. If the program waits for a full batch, let it also flush after some time or at SIGTERM."),

@@ -388,4 +388,21 @@ def writes_changelog_after_commit():
     copy_with_history(commits_before_history=True)
 
 
+def keeps_one_dead_letter_per_key():
+    """Collects its failed writes in a dictionary, so only the last failure of each customer becomes a dead letter."""
+    consumer, writer, letters = subscribe(), Writer({"enable.idempotence": False}), Writer()
+    for batch in batches(consumer):
+        for record in batch:
+            try:
+                writer.send(record.key(), record.value())
+            except KafkaException as error:
+                writer.failed.append((record.key(), record.value(), error))
+        writer.producer.flush()
+        for key, value in {key: value for key, value, _ in writer.failed}.items():
+            letters.send(key, value, "dead-letters")
+        writer.failed.clear()
+        letters.flush()
+        commit(consumer)
+
+
 main(globals())

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::alteration::{AlteredItem, pair};
+use super::dead_letters::{DeadLetter, LetterCoverage, MissingResults, cover};
 use super::ids::MIN_ID_CHARS;
 use super::items::{Item, Items, MAX_EXAMPLES};
 use super::judgement::{Advice, Fact, Source};
@@ -29,8 +30,12 @@ pub(crate) struct SourceDifference {
     pub(crate) id_field_advice: Option<Advice>,
     /// Whether the records differ, but still list all their inputs.
     pub(crate) is_regrouped: bool,
-    /// What is missing although all ids of `--id-field` are there.
+    /// What is missing although its ids of `--id-field` are there.
     pub(crate) beyond_ids: Option<Box<Self>>,
+    /// The missing items, as dead letters are matched with them.
+    pub(super) missing_results: MissingResults,
+    /// The unexpected records of a topic that lacks none.
+    pub(super) letters: Vec<DeadLetter>,
 }
 
 impl SourceDifference {
@@ -49,6 +54,8 @@ impl SourceDifference {
             id_field_advice: None,
             is_regrouped: false,
             beyond_ids: None,
+            missing_results: MissingResults::default(),
+            letters: Vec::new(),
         }
     }
 
@@ -134,7 +141,7 @@ impl Difference {
         })
     }
 
-    /// The number of items that are missing although all ids of `--id-field` are there. They may still arrive.
+    /// The number of items that are missing although their ids of `--id-field` are there. They may still arrive.
     pub(crate) fn missing_beyond_ids(&self) -> u64 {
         let stricter = self.sources.iter().filter_map(|source| source.beyond_ids.as_deref());
         stricter.map(|source| source.missing.total()).sum()
@@ -145,33 +152,27 @@ impl Difference {
         self.sources.iter().filter(|source| !source.is_regrouped).map(|source| source.missing.total()).sum()
     }
 
-    /// Returns the topics that have gained records and lack none, if those records can be the dead letters of all that is missing.
-    ///
-    /// A dead letter usually holds the input, so its value cannot be compared with the missing output. If any missing record shares its
-    /// key with a dead letter, the program evidently keeps its keys, and each missing record needs such a letter. Otherwise only the
-    /// numbers can be compared. With `--id-field`, the ids are the keys, and a letter with another id excuses nothing.
-    pub(crate) fn dead_letter_topics(&self) -> Vec<&str> {
-        let (mut topics, mut keys, mut letters) = (Vec::new(), BTreeSet::new(), 0);
-        let mut has_ids = false;
-        for difference in &self.sources {
-            if let Source::Topic(name, _) = &difference.source
-                && difference.missing.is_empty()
-                && !difference.unexpected.is_empty()
-            {
-                topics.push(name.as_str());
-                has_ids |= difference.source.is_ids();
-                keys.extend(difference.unexpected.keys().flatten());
-                letters += difference.unexpected.distinct();
-            }
+    /// Returns how well the additional records in the topics that `is_for_letters` selects account for all that is missing.
+    pub(super) fn letter_coverage(&self, is_for_letters: impl Fn(&str) -> bool) -> LetterCoverage {
+        let topics = self.sources.iter().filter(|part| part.source.topic().is_some_and(&is_for_letters));
+        let letters: Vec<&DeadLetter> = topics.flat_map(|part| &part.letters).collect();
+        if letters.is_empty() {
+            return LetterCoverage::Incomplete;
         }
-        let has_letter = |key: Option<&str>| key.is_some_and(|key| keys.contains(key));
-        let is_covered = |SourceDifference { missing, source, .. }: &SourceDifference| match (has_ids
-            && source.is_ids())
-            || missing.keys().any(has_letter)
-        {
-            true => missing.keys().all(has_letter),
-            false => missing.distinct() <= letters,
-        };
-        if self.sources.iter().all(is_covered) { topics } else { Vec::new() }
+
+        let coverages = self.sources.iter().map(|part| cover(&part.missing_results, &letters));
+        coverages.max().unwrap_or(LetterCoverage::Complete)
+    }
+
+    /// Returns the topics that have gained records and lack none, if those records may be the dead letters of all that is missing.
+    pub(crate) fn dead_letter_topics(&self) -> Vec<&str> {
+        if self.letter_coverage(|_| true) == LetterCoverage::Incomplete {
+            return Vec::new();
+        }
+        self.sources
+            .iter()
+            .filter(|part| !part.letters.is_empty())
+            .filter_map(|part| part.source.topic())
+            .collect()
     }
 }

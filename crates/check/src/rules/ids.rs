@@ -27,6 +27,10 @@ pub(crate) struct InputIds {
 pub(crate) struct InputLines {
     records: Vec<OutputRecord>,
     unique_fields: Vec<Arc<InputIds>>,
+    /// The lines with each value. See [`comparable_value`].
+    by_value: HashMap<String, Vec<LineIndex>>,
+    /// The number of lines with each key.
+    key_counts: HashMap<String, usize>,
 }
 
 /// A field of an output in which each record lists several lines of the input, as in a bundle or a digest.
@@ -49,7 +53,61 @@ impl InputLines {
         let paths = records.iter().flat_map(|record| &record.fields).map(|(path, _)| path.as_str());
         let paths: BTreeSet<&str> = paths.chain([KEY_FIELD, VALUE_FIELD]).collect();
         let unique = paths.into_iter().filter_map(|path| InputIds::new(&records, path).ok());
-        Self { unique_fields: unique.filter(|ids| !ids.lines.is_empty()).map(Arc::new).collect(), records }
+        let unique_fields = unique.filter(|ids| !ids.lines.is_empty()).map(Arc::new).collect();
+
+        let mut by_value = HashMap::<_, Vec<_>>::new();
+        let mut key_counts = HashMap::new();
+        for (index, record) in records.iter().enumerate() {
+            if let Some(value) = comparable_value(record) {
+                by_value.entry(value).or_default().push(LineIndex(index));
+            }
+            if let Some(key) = &record.key {
+                *key_counts.entry(key.clone()).or_default() += 1;
+            }
+        }
+        Self { records, unique_fields, by_value, key_counts }
+    }
+
+    pub(crate) fn total(&self) -> usize {
+        self.records.len()
+    }
+
+    pub(crate) fn count_lines_with_key(&self, key: &str) -> usize {
+        self.key_counts.get(key).copied().unwrap_or(0)
+    }
+
+    /// Returns the lines that a dead letter copies or names.
+    ///
+    /// The runs without faults have no dead letters, so there is no [`Tracer`] to learn from them. Only strong evidence counts: the whole
+    /// value of a line, a long id, or a short id in a field that has the same name as in the input.
+    pub(crate) fn lines_in_letter(&self, letter: &OutputRecord) -> BTreeSet<LineIndex> {
+        let mut copied =
+            comparable_value(letter).and_then(|value| self.by_value.get(&value)).cloned().unwrap_or_default();
+        if copied.len() > 1 {
+            copied.retain(|line| self.records[line.0].key == letter.key);
+        }
+        if let [line] = copied[..] {
+            return BTreeSet::from([line]);
+        }
+
+        let mut by_long_id = BTreeSet::new();
+        let mut by_short_id = Vec::new();
+        for ids in &self.unique_fields {
+            if ids.are_long {
+                by_long_id.extend(ids.in_record(letter).into_iter().filter_map(|id| ids.lines.get(id)));
+                continue;
+            }
+            for (_, text) in
+                letter.fields.iter().filter(|(path, _)| field_name(path) == field_name(&ids.field))
+            {
+                by_short_id.extend(ids.lines.get(&plain_value(text).0).copied());
+            }
+        }
+        if by_long_id.is_empty() {
+            the_only(by_short_id.into_iter()).into_iter().collect()
+        } else {
+            by_long_id
+        }
     }
 
     /// Returns the ids of `--id-field`.
@@ -103,7 +161,6 @@ impl InputLines {
     /// in the input and in the result. Only if there is no such link, it is enough that most lines have a result of their own.
     pub(crate) fn tracer(&self, expected: &Items) -> Tracer {
         let results: Vec<_> = expected.iter().map(|(item, _)| item.parts()).collect();
-        let name = |path: &str| path.rsplit('.').next().map(str::to_owned);
         let (mut strong, mut weak) = (Vec::new(), Vec::new());
         for ids in &self.unique_fields {
             let paths = results.first().into_iter().flat_map(BTreeMap::keys).cloned().map(Some);
@@ -111,7 +168,7 @@ impl InputLines {
                 let lines = results.iter().map(|parts| ids.line_of(parts, path.as_deref()));
                 let Some(lines) = lines.collect::<Option<BTreeSet<_>>>() else { continue };
                 let has_same_name =
-                    ids.field != KEY_FIELD && path.as_deref().and_then(name) == name(&ids.field);
+                    ids.field != KEY_FIELD && path.as_deref().map(field_name) == Some(field_name(&ids.field));
                 if ids.are_long || has_same_name {
                     strong.push((Arc::clone(ids), path));
                 } else if lines.len() == results.len() && 2 * lines.len() >= ids.lines.len() {
@@ -176,7 +233,7 @@ impl InputIds {
     }
 
     /// Returns the ids that occur as whole words. Only the longest id at a position counts: `order-10-b` does not prove `order-10`.
-    fn find(&self, text: &str) -> Vec<&str> {
+    pub(super) fn find(&self, text: &str) -> Vec<&str> {
         let (bytes, mut start, mut found) = (text.as_bytes(), 0, Vec::new());
         while start < bytes.len() {
             let mut next = start + 1;
@@ -223,6 +280,16 @@ impl Tracer {
 fn the_only<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Option<T> {
     let first = values.next()?;
     values.all(|value| value == first).then_some(first)
+}
+
+/// Returns `id` for the path `order.id`.
+fn field_name(path: &str) -> &str {
+    path.rsplit_once('.').map_or(path, |(_, name)| name)
+}
+
+/// Returns the value of a record in a form that stays the same if a program parses its JSON, and prints it again.
+fn comparable_value(record: &OutputRecord) -> Option<String> {
+    if record.fields.is_empty() { record.value.clone() } else { Some(format!("{:?}", record.fields)) }
 }
 
 fn values_of(record: &OutputRecord, field: &str) -> Vec<String> {

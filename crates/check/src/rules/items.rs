@@ -20,6 +20,10 @@ impl Item {
         Self { content: Some(line.to_owned()), ..Self::default() }
     }
 
+    pub(crate) fn of_id(id: &str) -> Self {
+        Self { key: Some(id.to_owned()), ..Self::default() }
+    }
+
     /// Returns the key and the fields by their paths. Text is split into columns, which are named `@000`, `@001` and so on.
     pub(crate) fn parts(&self) -> BTreeMap<String, String> {
         let mut parts: BTreeMap<_, _> =
@@ -72,8 +76,24 @@ impl Items {
         self
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = Option<&str>> {
-        self.0.keys().map(|item| item.key.as_deref())
+    pub(super) fn contains(&self, item: &Item) -> bool {
+        self.0.contains_key(item)
+    }
+
+    /// Keeps the items whose text satisfies `keep`.
+    pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.0.retain(|_, (_, text)| keep(text));
+    }
+
+    /// Returns the number of items with each key, including their copies.
+    pub(super) fn count_by_key(&self) -> BTreeMap<&str, u64> {
+        let mut counts = BTreeMap::new();
+        for (item, (copies, _)) in &self.0 {
+            if let Some(key) = &item.key {
+                *counts.entry(key.as_str()).or_default() += copies;
+            }
+        }
+        counts
     }
 
     pub(crate) fn contains_all(&self, other: &Self) -> bool {

@@ -208,6 +208,7 @@ pub(crate) enum Advice {
     /// Sentences of the cluster's report.
     OfBrokers(Vec<String>),
     NameDeadLetterTopic(String),
+    MakeDeadLettersTraceable,
     UseIdField {
         field: String,
         are_ids_long: bool,

@@ -6,6 +6,7 @@
 
 mod alteration;
 pub(super) mod completion;
+mod dead_letters;
 pub(super) mod difference;
 mod generated;
 pub(super) mod ids;

@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::dead_letters::{DeadLetter, MissingResult, MissingResults};
 use super::difference::{Difference, SourceDifference};
 use super::generated::{is_generated, looks_generated};
 use super::ids::{InputIds, InputLines, Listing, Tracer};
@@ -84,6 +85,7 @@ struct ExpectedOutput {
 #[derive(Debug, Clone)]
 pub(crate) struct Reference {
     outputs: Vec<ExpectedOutput>,
+    input: InputLines,
     ids: Option<Arc<InputIds>>,
 }
 
@@ -100,7 +102,7 @@ impl Reference {
         if ids.is_some() && !outputs.iter().any(|output| output.comparison.source().is_ids()) {
             return Err(Judgement::undecided(vec![Fact::NoOutputHasIds], Vec::new()));
         }
-        Ok(Self { outputs, ids })
+        Ok(Self { outputs, input: options.input.clone(), ids })
     }
 
     /// Whether the comparison must be [tested](Self::test_with) with a control run.
@@ -135,7 +137,8 @@ impl Reference {
     }
 
     pub(crate) fn compare(&self, result: &RunResult) -> Difference {
-        let mut sources: Vec<_> = self.outputs.iter().map(|output| output.compare(result)).collect();
+        let mut sources: Vec<_> =
+            self.outputs.iter().map(|output| output.compare(result, &self.input)).collect();
         for (name, records) in &result.topics {
             if sources.iter().any(|part| part.source.topic() == Some(name)) {
                 continue;
@@ -146,11 +149,10 @@ impl Reference {
                 }
                 _ => Comparison::Topic(name.clone(), Form::new(CompareMode::Records, BTreeSet::new())),
             };
-            sources.push(SourceDifference::new(
-                comparison.source(),
-                &Items::default(),
-                &comparison.items(result),
-            ));
+            let mut difference =
+                SourceDifference::new(comparison.source(), &Items::default(), &comparison.items(result));
+            difference.letters = comparison.letters(result, &difference, &self.input);
+            sources.push(difference);
         }
         Difference { sources }
     }
@@ -197,16 +199,11 @@ impl ExpectedOutput {
         Ok(Self { comparison, items, records, needs_control, stricter, listing, tracer })
     }
 
-    fn compare(&self, result: &RunResult) -> SourceDifference {
+    fn compare(&self, result: &RunResult, input: &InputLines) -> SourceDifference {
         let source = self.comparison.source();
         let mut difference =
             SourceDifference::new(source.clone(), &self.items, &self.comparison.items(result));
-        if let Some((comparison, expected)) = &self.stricter
-            && difference.missing.is_empty()
-        {
-            let stricter = SourceDifference::new(comparison.source(), expected, &comparison.items(result));
-            difference.beyond_ids = (!stricter.missing.is_empty()).then(|| Box::new(stricter));
-        }
+        difference.beyond_ids = self.compare_beyond_ids(result, &difference.missing);
         if difference.is_empty() {
             return difference;
         }
@@ -224,7 +221,48 @@ impl ExpectedOutput {
             difference.origins.extend(self.tracer.line_of(item).map(|line| (line, text.to_owned())));
         }
         difference.origins.sort();
+        difference.missing_results = self.missing_results(&difference, input);
+        difference.letters = self.comparison.letters(result, &difference, input);
         difference
+    }
+
+    /// Returns what the stricter comparison misses, apart from the results of the `missing_ids`. A dead letter can excuse those, and must
+    /// not hide that another id has only a part of its results.
+    fn compare_beyond_ids(&self, result: &RunResult, missing_ids: &Items) -> Option<Box<SourceDifference>> {
+        let (Comparison::Ids { ids, .. }, Some((comparison, expected))) = (&self.comparison, &self.stricter)
+        else {
+            return None;
+        };
+
+        let missing_ids = missing_ids.count_by_key();
+        let mut expected = expected.clone();
+        expected.retain(|text| !ids.find(text).iter().any(|id| missing_ids.contains_key(id)));
+
+        let difference = SourceDifference::new(comparison.source(), &expected, &comparison.items(result));
+        (!difference.missing.is_empty()).then(|| Box::new(difference))
+    }
+
+    fn missing_results(&self, difference: &SourceDifference, input: &InputLines) -> MissingResults {
+        let lost = difference.lost();
+        let expected_by_key = self.items.count_by_key();
+
+        let mut results = Vec::new();
+        for (item, _) in difference.missing.iter() {
+            let has_key_of_one_input =
+                item.key.as_deref().is_some_and(|key| match input.count_lines_with_key(key) {
+                    // The program has chosen this key, or has no input.
+                    0 => expected_by_key.get(key) == Some(&1),
+                    lines => lines == 1,
+                });
+            // An altered total may name its last input, although it is wrong because an earlier one has become a dead letter.
+            let line = if lost.contains(item) { self.tracer.line_of(item) } else { None };
+            results.push(MissingResult { key: item.key.clone(), has_key_of_one_input, line });
+        }
+
+        // For the same reason, one dead letter can alter many running totals.
+        let is_one_for_each_input =
+            self.items.total() == input.total() as u64 && difference.unexpected.is_empty();
+        MissingResults { results, is_one_for_each_input }
     }
 
     fn part(&self) -> ReferencePart {
@@ -253,12 +291,36 @@ impl Comparison {
             Self::Ids { topic, ids, counts_copies } => {
                 let records = records_of(result, topic.as_deref());
                 let found = records.iter().flat_map(|record| ids.in_record(record));
-                let items: Items = found
-                    .map(|id| (Item { key: Some(id.to_owned()), ..Item::default() }, id.to_owned()))
-                    .collect();
+                let items: Items = found.map(|id| (Item::of_id(id), id.to_owned())).collect();
                 if *counts_copies { items } else { items.without_duplicates() }
             }
         }
+    }
+
+    /// Returns the records behind the unexpected items of a topic that lacks nothing.
+    fn letters(
+        &self,
+        result: &RunResult,
+        difference: &SourceDifference,
+        input: &InputLines,
+    ) -> Vec<DeadLetter> {
+        let Some(topic) = difference.source.topic() else { return Vec::new() };
+        if !difference.missing.is_empty() {
+            return Vec::new();
+        }
+
+        let is_unexpected = |record: &&OutputRecord| match self {
+            Self::Topic(_, form) => difference.unexpected.contains(&form.item(record)),
+            Self::Ids { ids, .. } => {
+                ids.in_record(record).iter().any(|id| difference.unexpected.contains(&Item::of_id(id)))
+            }
+            Self::Lines => false,
+        };
+        let letter = |record: &OutputRecord| DeadLetter {
+            key: record.key.clone(),
+            lines: input.lines_in_letter(record),
+        };
+        result.records(topic).iter().filter(is_unexpected).map(letter).collect()
     }
 }
 

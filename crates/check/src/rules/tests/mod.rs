@@ -1,6 +1,7 @@
 //! The rules against models. A model service knows which orders it has lost or repeated, and the rules must find that out from its output.
 
 mod comparison;
+mod dead_letters;
 mod explanation;
 
 use std::collections::BTreeMap;
@@ -105,7 +106,9 @@ fn finished() -> RunFacts {
 }
 
 fn verdict(run: &RunFacts, actual: &str, guarantee: &Guarantee) -> CheckVerdict {
-    let reference = Reference::derive(&[&result("a=1 b=2 c=3")], &CompareOptions::default()).unwrap();
+    let input = InputLines::new(["a", "b", "c"].map(|key| record(key, "input")).into());
+    let options = CompareOptions { input, ..CompareOptions::default() };
+    let reference = Reference::derive(&[&result("a=1 b=2 c=3")], &options).unwrap();
     judge(run, &reference.compare(&result(actual)), guarantee).verdict
 }
 
@@ -258,7 +261,7 @@ fn check_20_dead_letters_excuse_only_their_own_records() {
     for (actual, if_unnamed, if_named) in [
         ("a=1 b=2 dead/c=x", Undecided, Passed),
         ("a=1 dead/c=x dead/c=y", Failed, Failed),
-        ("a=1 dead/y=x dead/z=x", Undecided, Passed),
+        ("a=1 dead/y=x dead/z=x", Undecided, Undecided),
         ("a=1 dead/z=x", Failed, Failed),
         ("a=1 b=2 c=3 dead/c=x", Passed, Passed),
         ("a=1 b=2 c=3 d=4", Failed, Failed),

@@ -10,6 +10,7 @@ use milena_broker::scenario::Scenario;
 
 use self::advice::likely_cause;
 use super::completion::{Commits, Ending, Sample};
+use super::dead_letters::LetterCoverage;
 use super::difference::{Difference, SourceDifference};
 use super::items::Items;
 use super::judgement::{Advice, CheckVerdict, Fact, Judgement, Source};
@@ -29,9 +30,11 @@ pub(crate) struct Guarantee {
 impl Guarantee {
     /// The number of expected items that are neither in the result nor in a topic of `--dead-letter-topic`.
     pub(crate) fn missing(&self, difference: &Difference) -> u64 {
-        let has_dead_letters =
-            difference.dead_letter_topics().into_iter().any(|topic| self.is_for_dead_letters(topic));
-        if has_dead_letters { 0 } else { difference.missing() }
+        if self.letter_coverage(difference) == LetterCoverage::Complete { 0 } else { difference.missing() }
+    }
+
+    fn letter_coverage(&self, difference: &Difference) -> LetterCoverage {
+        difference.letter_coverage(|topic| self.is_for_dead_letters(topic))
     }
 
     pub(crate) fn is_for_dead_letters(&self, topic: &str) -> bool {
@@ -175,7 +178,10 @@ fn judge_difference(
     let mut if_missing = Failed;
     if guarantee.missing(difference) == 0 {
         if_missing = Passed;
-    } else if let Some(topic) = letter_topics.first() {
+    } else if guarantee.letter_coverage(difference) == LetterCoverage::Unknown {
+        if_missing = Undecided;
+        judgement.advice.push(Advice::MakeDeadLettersTraceable);
+    } else if let Some(topic) = letter_topics.iter().find(|topic| !guarantee.is_for_dead_letters(topic)) {
         if_missing = Undecided;
         judgement.advice.push(Advice::NameDeadLetterTopic((*topic).to_owned()));
     } else if may_be_buffered(run, difference) {
@@ -234,7 +240,10 @@ fn judge_difference(
         }
     }
     for part in &difference.sources {
-        if let Some(stricter) = &part.beyond_ids {
+        // Beside ids that are lost, this would only distract.
+        if let Some(stricter) = &part.beyond_ids
+            && (part.missing.is_empty() || if_missing == Passed)
+        {
             judgement.add(Undecided, Fact::DiffersBeyondIds(part.source.clone()));
             judgement
                 .facts

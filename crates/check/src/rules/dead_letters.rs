@@ -1,0 +1,89 @@
+//! [`cover`]: decides whether dead letters account for the results that are missing.
+//!
+//! One dead letter excuses the results of one input, in every output, and its duplicates excuse nothing more. A key does not identify an
+//! input. Suppose that ten orders of a customer fail, and that the program keeps only the last failure of each key. The one dead letter then
+//! has the key of all ten missing invoices, but nine orders are lost. So both sides are traced to the lines of the input. Where that is not
+//! possible, keys and numbers can still prove a loss, but they excuse a result only if its key belongs to a single input.
+
+use std::collections::BTreeSet;
+
+use super::story::LineIndex;
+
+/// A record that a run has written in addition to those of the reference.
+#[derive(Debug, Clone)]
+pub(crate) struct DeadLetter {
+    pub(crate) key: Option<String>,
+    /// The inputs that it holds or names; empty if it cannot be traced.
+    pub(crate) lines: BTreeSet<LineIndex>,
+}
+
+/// What one output lacks.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MissingResults {
+    pub(crate) results: Vec<MissingResult>,
+    /// Whether the reference has as many results in this output as the input has lines.
+    pub(crate) is_one_for_each_input: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct MissingResult {
+    pub(crate) key: Option<String>,
+    /// Whether all results with this key come from the same input.
+    pub(crate) has_key_of_one_input: bool,
+    /// Its input, if it can be traced.
+    pub(crate) line: Option<LineIndex>,
+}
+
+/// From the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum LetterCoverage {
+    /// The input of each missing result has a dead letter.
+    Complete,
+    /// The dead letters may account for all that is missing, but they cannot be attributed.
+    Unknown,
+    /// A missing result has no dead letter.
+    Incomplete,
+}
+
+/// Returns how well these dead letters, of which there is at least one, account for what one output lacks.
+pub(super) fn cover(missing: &MissingResults, letters: &[&DeadLetter]) -> LetterCoverage {
+    if missing.results.is_empty() {
+        return LetterCoverage::Complete;
+    }
+
+    let lines: BTreeSet<LineIndex> = letters.iter().flat_map(|letter| letter.lines.iter().copied()).collect();
+    let untraced: Vec<_> = letters.iter().copied().filter(|letter| letter.lines.is_empty()).collect();
+    let all_keys = keys_of(letters);
+    let untraced_keys = keys_of(&untraced);
+
+    // If each dead letter has the key of a missing result, the program evidently keeps its keys, and a result needs a letter with its own.
+    let missing_keys: BTreeSet<_> = missing.results.iter().filter_map(|result| result.key.as_ref()).collect();
+    let keeps_keys =
+        letters.iter().all(|letter| letter.key.as_ref().is_some_and(|key| missing_keys.contains(key)));
+
+    let mut coverage = LetterCoverage::Complete;
+    for result in &missing.results {
+        // A letter that is known to hold another input cannot be that of a traced result, whatever its key is.
+        let keys = if result.line.is_some() { &untraced_keys } else { &all_keys };
+        let has_letter_with_key = result.key.as_ref().is_some_and(|key| keys.contains(key));
+        let has_letter_with_input = result.line.is_some_and(|line| lines.contains(&line));
+        if has_letter_with_input || (has_letter_with_key && result.has_key_of_one_input) {
+            continue;
+        }
+
+        let is_all_traced = result.line.is_some() && untraced.is_empty();
+        if is_all_traced || (keeps_keys && !has_letter_with_key) {
+            return LetterCoverage::Incomplete;
+        }
+        coverage = LetterCoverage::Unknown;
+    }
+
+    // Equal letters that cannot be traced may stand for different inputs, so each of them counts here.
+    let most_inputs = lines.len() + untraced.len();
+    let has_too_few = missing.is_one_for_each_input && missing.results.len() > most_inputs;
+    if coverage == LetterCoverage::Unknown && has_too_few { LetterCoverage::Incomplete } else { coverage }
+}
+
+fn keys_of<'a>(letters: &[&'a DeadLetter]) -> BTreeSet<&'a String> {
+    letters.iter().filter_map(|letter| letter.key.as_ref()).collect()
+}
