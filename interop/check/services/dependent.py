@@ -80,7 +80,7 @@ def exits_at_database_error():
 
 
 def stops_at_database_error():
-    """Its loop ends, but its process stays alive. It commits nothing more, so a restart completes its work."""
+    """Its loop ends, but its process stays alive. It loses nothing, but does no more work until an operator restarts it."""
     db, consumer = Database(), subscribe()
     with contextlib.suppress(psycopg2.Error):
         for batch in batches(consumer):
@@ -88,6 +88,12 @@ def stops_at_database_error():
                 db.execute(INSERT, order(record))
             commit(consumer)
     stopping.wait()
+
+
+def retries_on_dead_connection():
+    connection = psycopg2.connect(os.environ["DATABASE_URL"])
+    connection.autocommit = True
+    handle_each(lambda order: retry(lambda: connection.cursor().execute(INSERT, order)))
 
 
 def skips_after_three_retries():

@@ -78,11 +78,11 @@ impl Fault {
     }
 
     /// Whether a program may answer this fault by stopping its work until it is restarted.
+    ///
+    /// An error of authorization needs an operator, so a program may give up. A dependency comes back by itself, and nothing in production
+    /// would restart a process that stays alive without using it again.
     pub(crate) fn allows_stopping(self) -> bool {
-        matches!(
-            self,
-            Self::RefusedWrites | Self::Dependency(DependencyFault::LostResponse | DependencyFault::Outage)
-        )
+        self == Self::RefusedWrites
     }
 
     pub(crate) fn name(self) -> &'static str {

@@ -234,6 +234,7 @@ pub(crate) enum Advice {
     NoRewindAfterAbort,
     IgnoresFailedWrite,
     IgnoresDependencyError,
+    NeverReconnects,
     RetryNotIdempotent,
     CommitsTooEarly,
     StoresPositionTooEarly,

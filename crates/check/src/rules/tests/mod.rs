@@ -363,19 +363,17 @@ fn check_44_changelog_is_internal_only_in_kafka_streams_and_with_the_prefix_of_i
 
 /// The reference is `a=1 b=2 c=3`, so `b=0` is a total that is too low.
 #[test]
-fn check_32_program_may_stop_wait_or_write_dead_letters_after_a_fault_at_a_dependency() {
-    let stopped = Some((Ending::Quiet, Sample { missing: Some(1), ..Sample::default() }));
-    let down = RunFacts {
-        fault: Some(Fault::Dependency(DependencyFault::Outage)),
-        before_restart: stopped,
-        ..finished()
-    };
+fn check_32_program_may_wait_or_write_dead_letters_but_not_hang_after_a_fault_at_a_dependency() {
+    let down = RunFacts { fault: Some(Fault::Dependency(DependencyFault::Outage)), ..finished() };
+    let stopped = Some((Ending::TimedOut, Sample { missing: Some(1), ..Sample::default() }));
     let behind = |lines, is_fetched| RunFacts {
         last: Sample { commits: Commits::Behind(lines), is_fetched, ..down.last },
+        before_restart: stopped,
         ..down.clone()
     };
     let cases = [
         (down.clone(), "a=1 b=2 c=3", Passed),
+        (RunFacts { before_restart: stopped, ..down.clone() }, "a=1 b=2 c=3", Failed),
         (down.clone(), "a=1 c=3", Failed),
         (down.clone(), "a=1 b=0 c=3", Failed),
         (down.clone(), "a=1 c=3 dead/b=x", Undecided),

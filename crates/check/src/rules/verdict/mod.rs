@@ -332,6 +332,8 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
                 && run.usage.has_transactions
             {
                 judgement.advice.push(Advice::LibrdkafkaHang(fault.name()));
+            } else if matches!(run.fault, Some(Fault::Dependency(_))) {
+                judgement.advice.push(Advice::NeverReconnects);
             }
             (Failed, Fact::Hung { missing: missing.unwrap_or(0) })
         }
