@@ -21,6 +21,7 @@ use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::report::{CheckReport, RunReport};
 use crate::rules::judgement::{CheckVerdict, Fact};
+use crate::rules::omissions::FaultKind;
 use crate::secrets::Secrets;
 use crate::service::ServiceOptions;
 use crate::setup::Setup;
@@ -186,7 +187,7 @@ impl ServiceCheck {
     async fn play_all(
         &mut self,
         progress: &Arc<Progress>,
-        tasks: &mut JoinSet<anyhow::Result<(RunOutcome, Duration)>>,
+        tasks: &mut JoinSet<anyhow::Result<(Fault, RunOutcome, Duration)>>,
     ) -> anyhow::Result<()> {
         let mut checker = Checker::new(Arc::clone(&self.setup), &self.comparison, Arc::clone(progress));
         let started_at = Instant::now();
@@ -195,6 +196,8 @@ impl ServiceCheck {
         if !can_play {
             return Ok(());
         }
+        let mut played = Vec::new();
+        self.record_omissions(&checker, &played);
         let faults = self.choose_faults(&checker, progress)?;
         self.report.unfinished = faults.iter().map(|fault| fault.name()).collect();
 
@@ -212,12 +215,17 @@ impl ServiceCheck {
         loop {
             for fault in waiting.by_ref().take(usize::from(jobs) - tasks.len()) {
                 let (checker, started_at) = (Arc::clone(&checker), Instant::now());
-                tasks.spawn(async move { Ok((checker.check_fault(fault).await?, started_at.elapsed())) });
+                tasks.spawn(
+                    async move { Ok((fault, checker.check_fault(fault).await?, started_at.elapsed())) },
+                );
             }
             let (done, time) = (total - self.report.unfinished.len(), estimate(&self.report.unfinished));
             progress.show_total(&format!("{done} of {total} faults done, about {time} left"));
             let Some(ended) = tasks.join_next().await else { return Ok(()) };
-            let (run, time) = ended??;
+            let (fault, run, time) = ended??;
+            played.push(fault);
+            self.record_omissions(&checker, &played);
+
             let has_failed = run.judgement.verdict == CheckVerdict::Failed;
             self.publish(run, time, progress)?;
             if has_failed && fail_fast && !self.report.unfinished.is_empty() {
@@ -253,6 +261,13 @@ impl ServiceCheck {
             }
         }
         Ok(faults)
+    }
+
+    /// Tells the report what its verdict does not cover, after these faults.
+    fn record_omissions(&mut self, checker: &Checker, played: &[Fault]) {
+        self.report.not_compared =
+            checker.omissions().iter().map(|omission| self.secrets.hide(&omission.to_string())).collect();
+        self.report.kinds_not_played = FaultKind::not_among(played).iter().map(ToString::to_string).collect();
     }
 
     fn publish(&mut self, run: RunOutcome, time: Duration, progress: &Progress) -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! [`Checker`]: makes the runs that one verdict needs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,7 +18,8 @@ use super::rules::completion::{Ending, Patience};
 use super::rules::difference::Difference;
 use super::rules::ids::InputLines;
 use super::rules::judgement::CheckVerdict::{Failed, Passed, Undecided};
-use super::rules::judgement::{Advice, Fact, Judgement};
+use super::rules::judgement::{Advice, Fact, Judgement, ReferencePart, Source};
+use super::rules::omissions::{Omission, omissions};
 use super::rules::plan::{Profile, Setting, SlowInput};
 use super::rules::reference::{CompareOptions, Reference};
 use super::rules::result::RunResult;
@@ -41,6 +43,8 @@ pub(super) struct Checker {
     compare: CompareOptions,
     /// The results of the runs without faults, and what they agree on.
     reference: Mutex<(Vec<RunResult>, Option<Arc<Reference>>)>,
+    /// The topics that the program writes without faults, but that are no part of its result.
+    other_topics: BTreeSet<String>,
     /// The result of the control run, which is made when a reference first needs it.
     control: OnceCell<RunResult>,
     /// Once a run has failed, the exit code is settled. Later runs then neither wait the whole timeout nor need a confirmation.
@@ -70,6 +74,7 @@ impl Checker {
             profile,
             guarantee,
             compare,
+            other_topics: BTreeSet::new(),
             control: OnceCell::new(),
             reference: Mutex::default(),
             has_failed: false.into(),
@@ -79,6 +84,19 @@ impl Checker {
     pub(super) fn setting(&self) -> Setting {
         let can_compare = self.setup.args.drive.is_some() || self.reference.lock().1.is_some();
         Setting { has_fixed_address: self.setup.args.port.is_some(), has_sigterm: HAS_SIGTERM, can_compare }
+    }
+
+    /// Returns what the runs do not compare. That can grow during a check, because a further run without faults can revise the reference.
+    pub(super) fn omissions(&self) -> Vec<Omission> {
+        let parts = match &self.reference.lock().1 {
+            Some(reference) => reference.parts(),
+            None if self.setup.args.drive.is_some() => {
+                vec![ReferencePart { source: Source::Accepted, total: 0, ignored_fields: BTreeSet::new() }]
+            }
+            // The verdict already says why nothing could be compared.
+            None => return Vec::new(),
+        };
+        omissions(&parts, &self.other_topics, self.setup.args.observe.is_some())
     }
 
     /// Makes the runs without faults. Also returns whether faults can be played.
@@ -102,6 +120,7 @@ impl Checker {
         let is_plain_producer = args.feeds.is_empty() && args.drive.is_none();
         let steady = self.run_steady(outcome).await?;
         self.profile = steady.profile.clone();
+        self.other_topics = steady.other_topics.clone();
         outcome.description = "none; the input arrives at a steady pace";
         self.judge(&steady, outcome);
         if steady.result.topics.is_empty() && steady.result.lines == steady.initial_lines {

@@ -57,6 +57,7 @@ impl Display for JunitReport<'_> {
                 }
                 writeln!(f, "    </testcase>")?;
             }
+            writeln!(f, "    <system-out>{}</system-out>", Escaped(check.summary()))?;
             writeln!(f, "  </testsuite>")?;
         }
         writeln!(f, "</testsuites>")

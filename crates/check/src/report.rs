@@ -29,6 +29,10 @@ pub(super) struct CheckReport {
     pub(super) left_out: BTreeMap<&'static str, Vec<&'static str>>,
     /// The runs that have no verdict yet. Only an interruption or an error leaves any at the end.
     pub(super) unfinished: Vec<&'static str>,
+    /// The parts of the program's work that no run has compared.
+    pub(super) not_compared: Vec<String>,
+    /// The kinds of fault of which none was played.
+    pub(super) kinds_not_played: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -84,7 +88,7 @@ impl CheckReport {
             output_tail: &run.output_tail,
         });
         let (command, summary) =
-            (self.command.join(" "), format!("{}\n{}", self.verdict_line(), self.not_played_lines()));
+            (self.command.join(" "), format!("{}\n{}", self.verdict_line(), self.caveats()));
         HtmlReport {
             title: "milena check",
             command: &command,
@@ -97,10 +101,11 @@ impl CheckReport {
 
     /// The end of the text.
     pub(super) fn summary(&self) -> String {
-        self.not_played_lines() + &self.verdict_line()
+        self.caveats() + &self.verdict_line()
     }
 
-    fn not_played_lines(&self) -> String {
+    /// The lines that say what the verdict does not cover.
+    fn caveats(&self) -> String {
         let mut text = String::new();
         for (reason, names) in &self.skipped {
             text += &format!("Not played, because {reason}: {}.\n", names.join(", "));
@@ -110,6 +115,12 @@ impl CheckReport {
         }
         if !self.unfinished.is_empty() {
             text += &format!("Interrupted before the end of: {}.\n", self.unfinished.join(", "));
+        }
+        if !self.not_compared.is_empty() {
+            text += &format!("Not compared: {}.\n", self.not_compared.join("; "));
+        }
+        if !self.kinds_not_played.is_empty() {
+            text += &format!("Not tried: {}.\n", self.kinds_not_played.join("; "));
         }
         text
     }

@@ -1,6 +1,6 @@
 //! One run: a new cluster, the program with its input, at most one fault, and the result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -105,6 +105,8 @@ pub(super) struct Criteria<'a> {
 pub(super) struct FinishedRun {
     pub(super) facts: RunFacts,
     pub(super) result: RunResult,
+    /// The topics that the program has written, but that are no part of `result`.
+    pub(super) other_topics: BTreeSet<String>,
     pub(super) difference: Difference,
     /// What `--observe` printed before the program started.
     pub(super) initial_lines: Vec<String>,
@@ -206,6 +208,8 @@ impl Run<'_> {
             && self.cluster.traffic().requests.late_transaction_commits > 0;
         run.facts.usage = run.profile.usage.clone();
         run.facts.history = self.history(&run);
+        run.other_topics = self.cluster.traffic().written_topics;
+        run.other_topics.retain(|topic| !collector.result.topics.contains_key(topic));
         collector.result.period =
             Some(run.report.started_at_unix_ms..=jiff::Timestamp::now().as_millisecond());
         Ok(FinishedRun { result: collector.result, notes: self.supervisor.notes(), ..run })

@@ -8,6 +8,7 @@ use indicatif::{HumanCount, HumanDuration};
 use super::rules::ids::MIN_ID_CHARS;
 use super::rules::items::Excerpt;
 use super::rules::judgement::{Advice, Alteration, CheckVerdict, Fact, ReferencePart, Source};
+use super::rules::omissions::{FaultKind, Omission};
 use super::rules::plan::SlowInput;
 use super::rules::steps::{MAX_STEPS, RoundInput, StepAction, StepRound};
 use super::rules::story::{ProcessEnd, Story, StoryEvent};
@@ -182,6 +183,36 @@ Make the result repeatable, or compare less of it:
             Self::IgnoreHeartbeats => f.write_str("Use --ignore-topic for heartbeats and metrics, or a longer --timeout if the program was still at work."),
             Self::OverloadedOrRace => f.write_str("The machine may have been overloaded. Otherwise it is a rare race, in the program or in its client library."),
         }
+    }
+}
+
+impl fmt::Display for Omission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Topic(name) => write!(f, "the topic {name}"),
+            Self::Fields(topic, fields) => write!(f, "{} in {topic}", names(fields)),
+            Self::RestOf(Source::Topic(name, CompareMode::Distinct)) => {
+                write!(f, "the number of copies of each record in {name}")
+            }
+            Self::RestOf(Source::Accepted) => f.write_str("everything but the ids of the accepted requests"),
+            Self::RestOf(source) => write!(f, "everything but the {source}"),
+            Self::OrderAndHeaders => f.write_str("the order and the headers of records"),
+            Self::OutsideOfKafka => f.write_str("effects outside of Kafka (--observe)"),
+        }
+    }
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Crash => "crashes",
+            Self::Shutdown => "shutdowns",
+            Self::FailingWrites => "failing writes to Kafka",
+            Self::SlowReads => "slow reads",
+            Self::Rebalance => "rebalances",
+            Self::BrokerFailure => "broker failures",
+            Self::DependencyConnection => "broken connections to a dependency (--dependency)",
+        })
     }
 }
 

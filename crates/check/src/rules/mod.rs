@@ -12,6 +12,7 @@ mod generated;
 pub(super) mod ids;
 pub(super) mod items;
 pub(super) mod judgement;
+pub(super) mod omissions;
 pub(super) mod plan;
 pub(super) mod reference;
 pub(super) mod result;

@@ -259,6 +259,10 @@ fn check_27_options_of_the_comparison_spare_no_topic() {
     let options = "--topic a:1 --topic b:1 --topic c:1 --ignore-topic b --dead-letter-topic c --scenario crash-after-write";
     let (finished, text) = check(&Sandbox::new(), options, script);
     assert!(finished.status.success() && text.contains("passed (played 3 times)"), "{text}");
+    assert!(
+        text.contains("Not compared: the topic b; ") && text.contains("Not tried: shutdowns; "),
+        "{text}"
+    );
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::rules::generated::is_generated;
+use crate::rules::omissions::{FaultKind, Omission, omissions};
 use crate::rules::plan::fault_targets;
 
 const ORDERS: u32 = 30;
@@ -71,6 +72,18 @@ fn all_orders() -> Vec<u32> {
 }
 
 proptest! {
+    #[test]
+    fn check_45_each_output_that_is_not_compared_whole_is_named(service in prop::sample::select(&Service::ALL[..])) {
+        let runs = [&service.run(1, 0..4), &service.run(2, (0..4).rev())];
+        let parts = Reference::derive(&runs, &CompareOptions::default()).unwrap().parts();
+        let omissions = omissions(&parts, &["metrics".to_owned()].into(), true);
+
+        let is_compared_whole = matches!(service, Service::Copies | Service::Inserts | Service::Upserts);
+        let names_a_part = omissions.iter().any(|omission| matches!(omission, Omission::Fields(..) | Omission::RestOf(_)));
+        prop_assert_eq!(names_a_part, !is_compared_whole);
+        prop_assert!(omissions.contains(&Omission::Topic("metrics".to_owned())));
+    }
+
     #[test]
     fn check_26_verdict_follows_the_ids_however_they_are_grouped(
         layout in prop::sample::select(&Layout::ALL[..]),
@@ -292,4 +305,14 @@ fn check_27_incidental_topics_are_disturbed_only_if_there_is_no_other() {
     };
     assert_eq!(targets(&["changelog", "out", "retry"]), ["out", "retry"]);
     assert_eq!(targets(&["changelog"]), ["changelog"]);
+}
+
+#[test]
+fn check_45_kind_of_fault_is_named_if_none_of_its_faults_was_played() {
+    let all_but = |left_out: &[Fault]| Vec::from_iter(Fault::all().filter(|fault| !left_out.contains(fault)));
+    assert!(FaultKind::not_among(&all_but(&[Fault::StalledWrites])).is_empty());
+    assert_eq!(
+        FaultKind::not_among(&all_but(&[Fault::StalledWrites, Fault::RefusedWrites])),
+        [FaultKind::FailingWrites].into()
+    );
 }
