@@ -37,26 +37,36 @@ pub(crate) enum DependencyFault {
 }
 
 impl Fault {
-    /// All faults in the order of a check. The crashes come first, because they find the most mistakes.
+    /// `interop/check/run.py quick` shows what each fault finds in the collection, and how long it takes.
+    const QUICK: [Self; 10] = [
+        Self::Dependency(DependencyFault::Outage),
+        Self::Crash(CrashPoint::AfterCommit),
+        Self::Crash(CrashPoint::BeforeCommit),
+        Self::Crash(CrashPoint::BeforeWrite),
+        Self::RefusedWrites,
+        Self::Dependency(DependencyFault::Crash),
+        Self::Dependency(DependencyFault::LostResponse),
+        Self::Crash(CrashPoint::AfterTransaction),
+        Self::Crash(CrashPoint::AfterFetch),
+        Self::Cluster(Scenario::UnreplicatedLeaderDies),
+    ];
+
+    /// All faults in the order of a check. Those of `--quick` come first, and among them those that find the most mistakes in the least
+    /// time, so that `--fail-fast` ends early. A swallowed error is the most common mistake of a program that has a dependency.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         use CrashPoint::*;
-        let crashes =
-            [AfterCommit, BeforeCommit, BeforeWrite, AfterWrite, InTransaction, AfterTransaction, AfterFetch];
-        let at_dependencies =
-            [DependencyFault::Crash, DependencyFault::LostResponse, DependencyFault::Outage];
+
+        let slow = [
+            Self::Crash(AfterWrite),
+            Self::Crash(InTransaction),
+            Self::Deploy,
+            Self::StalledWrites,
+            Self::StalledReads,
+            Self::SessionExpires,
+        ];
         let scenarios = Scenario::ALL.into_iter().filter(|scenario| *scenario != Scenario::ClientCrashes);
-        crashes
-            .into_iter()
-            .map(Self::Crash)
-            .chain(at_dependencies.map(Self::Dependency))
-            .chain([
-                Self::Deploy,
-                Self::RefusedWrites,
-                Self::StalledWrites,
-                Self::StalledReads,
-                Self::SessionExpires,
-            ])
-            .chain(scenarios.map(Self::Cluster))
+        let slow_scenarios = scenarios.map(Self::Cluster).filter(|fault| !fault.is_quick());
+        Self::QUICK.into_iter().chain(slow).chain(slow_scenarios)
     }
 
     /// Whether `--scenario NAME` selects this fault. `client-crashes` stands for all crash points.
@@ -65,16 +75,9 @@ impl Fault {
         name == self.name() || (name == Scenario::ClientCrashes.name() && is_crash)
     }
 
-    /// Whether `--quick` plays this fault. `interop/check/run.py quick` shows what each fault finds in the collection, and how long it takes.
+    /// Whether `--quick` plays this fault.
     pub(crate) fn is_quick(self) -> bool {
-        use CrashPoint::*;
-        matches!(
-            self,
-            Self::Crash(AfterCommit | BeforeCommit | BeforeWrite | AfterTransaction | AfterFetch)
-                | Self::Dependency(_)
-                | Self::RefusedWrites
-                | Self::Cluster(Scenario::UnreplicatedLeaderDies)
-        )
+        Self::QUICK.contains(&self)
     }
 
     /// Whether a program may answer this fault by stopping its work until it is restarted.
@@ -155,5 +158,20 @@ impl Fault {
             ),
             Self::Cluster(scenario) => (scenario.name(), scenario.description()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn check_46_each_fault_is_played_once_and_the_quick_ones_come_first() {
+        let faults: Vec<_> = Fault::all().collect();
+        assert_eq!(faults.iter().map(|fault| fault.name()).collect::<BTreeSet<_>>().len(), faults.len());
+        assert!(faults.is_sorted_by_key(|fault| !fault.is_quick()));
+        assert_eq!(faults[0].name(), "dependency-down");
     }
 }
