@@ -27,6 +27,7 @@ use super::rules::steps::{Bisection, RoundInput, StepRound};
 use super::rules::verdict::{Guarantee, RunFacts, judge, judge_findings};
 use super::run::{Criteria, FinishedRun, RunKind, RunPlan, execute};
 use super::setup::Setup;
+use super::wording::headline;
 use crate::args::ComparisonArgs;
 use crate::args::fault::Fault;
 use crate::error::CheckUsageError;
@@ -312,7 +313,15 @@ impl Checker {
         if outcome.judgement.verdict == Failed && !is_proven_by_brokers {
             self.confirm_failure(&plan, run, outcome).await?;
         }
-        if outcome.judgement.verdict == Failed && !outcome.rounds.is_empty() {
+        // With `--fail-fast`, the verdict is printed right away, and the search would only delay it.
+        if outcome.judgement.verdict == Failed && !outcome.rounds.is_empty() && !self.setup.args.fail_fast {
+            let reason = outcome.judgement.facts.first().map(ToString::to_string).unwrap_or_default();
+            self.progress.say(&format!(
+                "{} has FAILED: {}. Further runs now look for the step that causes this",
+                fault.name(),
+                headline(&reason).trim_end_matches('.')
+            ));
+
             // The failure is proven, so a run of the search that cannot be completed must not make it undecided.
             let round = self.find_harmful_round(&plan, &outcome.rounds).await.unwrap_or(None);
             outcome.judgement.facts.push(round.map_or(Fact::NoSingleHarmfulRound, |round| {

@@ -7,6 +7,7 @@ use std::fmt::{self, Display, Formatter};
 
 use super::report::CheckReport;
 use super::rules::judgement::CheckVerdict;
+use super::wording::headline;
 use crate::html_report::Escaped;
 
 pub(super) struct JunitReport<'a>(pub(super) &'a [&'a CheckReport]);
@@ -67,8 +68,7 @@ impl Display for JunitReport<'_> {
 fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
     let mut cases = Vec::new();
     for run in &check.runs {
-        let first_line = run.facts.first().and_then(|fact| fact.lines().next()).unwrap_or_default();
-        let headline = first_line.trim_end_matches(", for example");
+        let headline = run.facts.first().map_or("", |fact| headline(fact));
         let (element, message) = match run.verdict {
             CheckVerdict::Passed => (None, String::new()),
             CheckVerdict::Undecided => (Some("error"), format!("Undecided. {headline}")),

@@ -53,6 +53,7 @@ pub(super) struct CommandLine {
 
 impl CommandLine {
     /// Returns the line for a shell, with this seed, only this fault, and without the options that would overwrite its evidence.
+    /// It has no `--fail-fast` either, so that it also looks for the step at which a dependency does the damage.
     pub(super) fn repeat(&self, fault: Option<&str>, seed: u64, secrets: &Secrets) -> String {
         const REPLACED: [&str; 7] =
             ["--attempts", "--scenario", "--seed", "--json", "--html", "--junit", "--logs"];
@@ -64,6 +65,7 @@ impl CommandLine {
             match word.split_once('=') {
                 Some((name, _)) if REPLACED.contains(&name) => {}
                 None if REPLACED.contains(&word.as_str()) => _ = options.next(),
+                None if word == "--fail-fast" => {}
                 _ => kept.push(word.clone()),
             }
         }
@@ -89,7 +91,7 @@ mod tests {
 
     #[test]
     fn check_16_repeat_command_replaces_only_options_of_the_check() {
-        let words = "milena|check|--seed=1|--scenario|outage|--observe|echo 'a'|--|run|--seed|2";
+        let words = "milena|check|--seed=1|--fail-fast|--scenario|outage|--observe|echo 'a'|--|run|--seed|2";
         let line =
             CommandLine { words: words.split('|').map(str::to_owned).collect(), unnamed_service: None };
         assert_eq!(

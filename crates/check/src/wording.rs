@@ -308,6 +308,11 @@ pub(super) fn describe_round(round: StepRound, dependency: &str) -> String {
     }
 }
 
+/// Returns the text of a fact without its examples.
+pub(super) fn headline(fact: &str) -> &str {
+    fact.lines().next().unwrap_or_default().trim_end_matches(", for example")
+}
+
 pub(super) fn times(count: usize) -> String {
     if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }

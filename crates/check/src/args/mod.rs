@@ -83,7 +83,7 @@ pub struct CheckArgs {
     /// Do not play this fault. May be repeated
     #[arg(long = "skip", value_name = "NAME", value_parser = scenario(), hide_possible_values = true)]
     pub skipped: Vec<String>,
-    /// End the check at the first fault that fails
+    /// End the check at the first fault that fails, and do not search for the step at which a dependency does the damage
     #[arg(long)]
     pub(crate) fail_fast: bool,
     /// Repeat the choices of an earlier check

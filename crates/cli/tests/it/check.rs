@@ -101,6 +101,10 @@ fn check_33_retry_that_is_not_idempotent_fails_at_its_step() {
     let text = String::from_utf8_lossy(&finished.stdout).into_owned() + &finished.stderr;
     assert_eq!(finished.status.code(), Some(1), "{text}");
     assert!(text.contains("The damage happens when the response to step 1 at db is lost."), "{text}");
+    assert!(
+        finished.stderr.contains("dependency-loses-response has FAILED: Duplicate observed lines"),
+        "{text}"
+    );
 }
 
 #[test]
