@@ -8,10 +8,10 @@ use milena_broker::report::{Report, Verdict};
 use serde::Serialize;
 
 use super::outcome::RunOutcome;
-use super::rules::judgement::CheckVerdict;
+use super::rules::judgement::{Advice, CheckVerdict, Judgement};
 use super::secrets::Secrets;
-use super::wording::times;
-use crate::html_report::{HtmlReport, HtmlRun};
+use super::wording::{headline, times};
+use crate::html_report::{HtmlReport, HtmlRun, Remark};
 
 /// The content of `--json`.
 #[derive(Debug, Default, Serialize)]
@@ -59,6 +59,9 @@ pub(super) struct RunReport {
     /// Whether that output is likely to explain the verdict.
     #[serde(skip)]
     shows_output: bool,
+    /// All of the above for the HTML page, except for what that page takes from `report`.
+    #[serde(skip)]
+    remarks: Vec<Remark>,
     /// What the brokers saw.
     report: Report,
 }
@@ -73,18 +76,13 @@ impl CheckReport {
 
     /// The content of `--html`.
     pub(super) fn to_html(&self) -> String {
-        let lines: Vec<Vec<String>> = self.runs.iter().map(RunReport::lines).collect();
-        let runs = self.runs.iter().zip(&lines).map(|(run, lines)| HtmlRun {
+        let runs = self.runs.iter().map(|run| HtmlRun {
             name: run.scenario,
             description: run.description,
             verdict: html_verdict(run.verdict),
             report: &run.report,
-            notes: lines,
-            program_failure: run
-                .facts
-                .first()
-                .map(String::as_str)
-                .filter(|_| run.verdict == CheckVerdict::Failed),
+            headline: run.facts.first().map(|fact| headline(fact)),
+            remarks: &run.remarks,
             output_tail: &run.output_tail,
         });
         let (command, summary) =
@@ -145,7 +143,7 @@ impl CheckReport {
 impl RunReport {
     pub(super) fn new(outcome: RunOutcome, repeat: &str, time: Duration, secrets: &Secrets) -> Self {
         let RunOutcome { scenario, description, judgement, stops, rounds, .. } = outcome;
-        Self {
+        let mut run = Self {
             scenario,
             description,
             verdict: judgement.verdict,
@@ -164,16 +162,48 @@ impl RunReport {
             repeat: secrets.hide(repeat),
             output_tail: secrets.hide(&outcome.output_tail),
             shows_output: judgement.shows_output,
+            remarks: Vec::new(),
             report: outcome.report,
+        };
+        run.remarks = run.label_lines(&judgement);
+        run
+    }
+
+    /// `judgement` is the source of this report's facts and advice.
+    fn label_lines(&self, judgement: &Judgement) -> Vec<Remark> {
+        let plain = |label, text: &String| Remark { label, text: text.clone(), shows_damage: false };
+        let has_passed = self.verdict == CheckVerdict::Passed;
+        let mut remarks = Vec::new();
+
+        for (fact, text) in judgement.facts.iter().zip(&self.facts) {
+            if let Some(label) = fact.label() {
+                remarks.push(Remark { shows_damage: fact.damage_label().is_some(), ..plain(label, text) });
+            }
         }
+        for (advice, text) in judgement.advice.iter().zip(&self.advice) {
+            if !matches!(advice, Advice::OfBrokers(_)) {
+                remarks.push(plain("advice", text));
+            }
+        }
+
+        if !has_passed && !self.stops.is_empty() {
+            remarks.push(plain("fault", &self.numbered_stops().collect::<Vec<_>>().join("\n")));
+        }
+        if !has_passed {
+            remarks.push(plain("repeat", &self.repeat));
+        }
+        remarks
+    }
+
+    fn numbered_stops(&self) -> impl Iterator<Item = String> {
+        self.stops.iter().zip(1..).map(|(stop, number)| format!("{} {number}: {stop}", self.stop_label))
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
         let (mut lines, has_passed) = (Vec::new(), self.verdict == CheckVerdict::Passed);
         if self.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty()) {
             lines.push(format!("Fault: {}.", self.description));
-            let stops = self.stops.iter().zip(1..);
-            lines.extend(stops.map(|(stop, number)| format!("  {} {number}: {stop}", self.stop_label)));
+            lines.extend(self.numbered_stops().map(|stop| format!("  {stop}")));
         }
         lines.extend(self.facts.iter().cloned());
         lines.extend(self.advice.iter().map(|advice| format!("Advice: {advice}")));
@@ -219,6 +249,8 @@ mod tests {
 
     use super::super::junit::JunitReport;
     use super::*;
+    use crate::rules::items::Excerpt;
+    use crate::rules::judgement::{Fact, Source};
 
     fn report(verdicts: &[CheckVerdict]) -> CheckReport {
         let run = |&verdict| RunReport { scenario: "outage", verdict, ..Default::default() };
@@ -236,6 +268,22 @@ mod tests {
         ];
         for (verdicts, expected) in cases {
             assert_eq!(report(verdicts).verdict(), expected, "{verdicts:?}");
+        }
+    }
+
+    #[test]
+    fn check_29_page_shows_missing_records_once_and_labels_each_paragraph() {
+        let items = Excerpt { total: 1, examples: vec!["order-0017".to_owned()] };
+        let facts =
+            vec![Fact::Missing { source: Source::Observed, items, expected: 9 }, Fact::RestartDidNotComplete];
+        let judgement =
+            Judgement { verdict: Failed, facts, advice: vec![Advice::CommitsTooEarly], shows_output: false };
+        let outcome = RunOutcome { judgement, ..RunOutcome::default() };
+        let run = RunReport::new(outcome, "milena check", Duration::ZERO, &Secrets::default());
+
+        let html = CheckReport { runs: vec![run], ..CheckReport::default() }.to_html();
+        for part in ["order-0017", r#""tag bad">missing<"#, ">program<", ">advice<", ">repeat<"] {
+            assert_eq!(html.matches(part).count(), 1, "{part}");
         }
     }
 

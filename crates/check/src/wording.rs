@@ -41,6 +41,45 @@ impl fmt::Display for Source {
     }
 }
 
+impl Fact {
+    /// Returns the label of a fact that shows a wrong result or a lack of progress, for the HTML page.
+    pub(super) fn damage_label(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::Missing { .. } | Self::DiffersBeyondIds(_) => "missing",
+            Self::Altered { .. } | Self::Regrouped(_) => "altered",
+            Self::Unexpected(..) => "unexpected",
+            Self::Duplicates(..) => "duplicated",
+            Self::Livelock | Self::StoppedEarly | Self::StoppedForGood | Self::Hung { .. } => "stuck",
+            _ => return None,
+        })
+    }
+
+    /// Returns the label of this fact on the HTML page. `None` if the page shows it anyway, as a part of the brokers' report.
+    pub(super) fn label(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::SeenByBrokers(_) | Self::MissingEvidence(_) => return None,
+            Self::Reference { .. } | Self::RevisedReference(_) | Self::AcceptedRequests(_) => "reference",
+            Self::AllowedDuplicates(..) | Self::AdditionalIds(..) | Self::Diverted(..) => "allowed",
+            Self::Story(_) | Self::MissingByStop(_) => "story",
+            Self::StepsFollowInput(..)
+            | Self::StepsPlayed(..)
+            | Self::HarmfulRound(..)
+            | Self::NoSingleHarmfulRound => "steps",
+            Self::HeldFetches(_) | Self::OnlyRestarted | Self::Expired(_) => "fault",
+            Self::NotApplicable(_) | Self::NotPlayed(_) => "not played",
+            Self::ExitedAgain
+            | Self::RestartDidNotComplete
+            | Self::CompletedAfterRestart
+            | Self::HungInFirstRun
+            | Self::SlowStart(_)
+            | Self::Exited { .. }
+            | Self::IgnoredSigterm { .. } => "program",
+            // All other facts say why the runs prove nothing.
+            _ => self.damage_label().unwrap_or("doubt"),
+        })
+    }
+}
+
 impl fmt::Display for Fact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

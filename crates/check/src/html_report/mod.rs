@@ -25,14 +25,25 @@ pub fn cluster_report_html(report: &Report, summary: &str) -> String {
         .to_string()
 }
 
+/// A paragraph about a run, beside the findings of the brokers.
+#[derive(Debug)]
+pub(crate) struct Remark {
+    /// One word for what it is about, such as `missing` or `advice`.
+    pub(crate) label: &'static str,
+    pub(crate) text: String,
+    /// Whether its label gets the colour of the verdict.
+    pub(crate) shows_damage: bool,
+}
+
 /// One section of the file: a cluster with its report.
 pub(crate) struct HtmlRun<'a> {
     pub(crate) name: &'a str,
     pub(crate) description: &'a str,
     pub(crate) verdict: Verdict,
     pub(crate) report: &'a Report,
-    pub(crate) notes: &'a [String],
-    pub(crate) program_failure: Option<&'a str>,
+    /// The reason for the verdict in one line, if the brokers' findings are not the only one.
+    pub(crate) headline: Option<&'a str>,
+    pub(crate) remarks: &'a [Remark],
     /// The end of the program's output.
     pub(crate) output_tail: &'a str,
 }
@@ -41,7 +52,7 @@ impl<'a> HtmlRun<'a> {
     /// Creates a section without a program.
     pub(crate) fn new(name: &'a str, report: &'a Report) -> Self {
         let verdict = report.verdict;
-        Self { name, description: "", verdict, report, notes: &[], program_failure: None, output_tail: "" }
+        Self { name, description: "", verdict, report, headline: None, remarks: &[], output_tail: "" }
     }
 
     /// Returns the most important sentence.
@@ -49,7 +60,7 @@ impl<'a> HtmlRun<'a> {
         let findings = &self.report.findings;
         let failing = findings.iter().find(|finding| finding.fails).map(|finding| &*finding.summary);
         let other = self.report.gaps.first().or(findings.first().map(|finding| &finding.summary));
-        self.program_failure.or(failing).or(other.or(self.notes.first()).map(String::as_str))
+        self.headline.or(failing).or(other.map(String::as_str))
     }
 }
 
@@ -125,8 +136,9 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
         (Escaped(run.name), verdict_tag(run.verdict), Escaped(run.description));
     write!(f, r#"<section class="card" id="run-{index}"><header><h2>{name}</h2>{verdict}"#)?;
     writeln!(f, r#"<span class="muted">{description}</span></header>"#)?;
-    if let Some(failure) = run.program_failure {
-        write_remark(f, "bad", "result", failure)?;
+    for Remark { label, text, shows_damage } in run.remarks {
+        let class = if *shows_damage { verdict_class(run.verdict) } else { "" };
+        write_remark(f, class, label, text)?;
     }
     for finding in &run.report.findings {
         write_finding(f, finding)?;
@@ -134,14 +146,11 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
     for gap in &run.report.gaps {
         write_remark(f, "warn", "incomplete", gap)?;
     }
-    for note in run.notes {
-        write_remark(f, "", "note", note)?;
-    }
     write_timeline(f, run.report)?;
     write_clients(f, &run.report.clients)?;
     if !run.output_tail.is_empty() {
         let (open, tail) =
-            (if run.program_failure.is_some() { " open" } else { "" }, Escaped(run.output_tail));
+            (if run.verdict == Verdict::Failed { " open" } else { "" }, Escaped(run.output_tail));
         write!(f, r#"<details class="part"{open}><summary>The end of the program's output</summary>"#)?;
         writeln!(f, "<pre>{tail}</pre></details>")?;
     }

@@ -29,11 +29,12 @@ fn report(text: &str) -> Report {
 }
 
 fn render(text: &str) -> String {
-    let (report, notes) = (report(text), [text.to_owned()]);
+    let report = report(text);
+    let remarks = [Remark { label: "missing", text: text.to_owned(), shows_damage: true }];
     let run = || HtmlRun {
         description: text,
-        notes: &notes,
-        program_failure: Some(text),
+        remarks: &remarks,
+        headline: Some(text),
         output_tail: text,
         ..HtmlRun::new(text, &report)
     };
