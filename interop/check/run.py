@@ -51,6 +51,7 @@ ID_FIELD = [*FEED, "--id-field", "number"]
 RETRY_TOPIC = [*FEED, "--topic", "orders.retry", "--ignore-topic", "orders.retry"]
 KEYED_FEED = ["--feed", "orders=keyed-orders.txt", "--key-separator", "|"]
 KEYED_DEAD_LETTERS = [*KEYED_FEED, "--dead-letter-topic", "dead-letters"]
+ONE_CRASH = [*FEED, "--scenario", "crash-before-commit"]
 
 PSQL = f'{postgres_program("psql")} "$DATABASE_URL" -qAtc'
 SHOP_TABLES = """
@@ -78,6 +79,8 @@ class Service:
     orders: int = 1000
     # For a check that must be undecided: an option that its advice must offer.
     offer: str = ""
+    # A part of the warning that the check must print. A sound service without one must get none.
+    warning: str = ""
     # The names of its servers, and the statements or the file that create its tables in PostgreSQL.
     dependencies: list = ()
     tables: str | Path = SHOP_TABLES
@@ -95,6 +98,10 @@ def faulty(name, fault, options=FEED):
 
 def undecided(service, offer):
     return dataclasses.replace(service, name=f"{service.name}-undecided", verdict="undecided", fault="", offer=offer)
+
+
+def warned(service, warning):
+    return dataclasses.replace(service, verdict="passed", warning=warning)
 
 
 def dependent(name, setup, fault="", damage="", options=()):
@@ -122,7 +129,7 @@ COLLECTION = [
     Service("streams-exactly-once", EXACTLY_ONCE, "streams", ["exactly-once"]),
     sound("writes-rare-alerts"),
     faulty("gives-up-rare-alerts", "refused-writes"),
-    postgres_sink("exactly-once", "delete from payments; delete from offsets"),
+    warned(postgres_sink("exactly-once", "delete from payments; delete from offsets"), "committed no offsets"),
     postgres_sink("sink", "delete from payments"),
     dependent("uses-one-transaction", BALANCES),
     dependent("uses-two-transactions", BALANCES, "crash-at-dependency", "killed after step 1 at db"),
@@ -159,7 +166,7 @@ COLLECTION = [
     sound("listens-on-a-port"),
     sound("only-knows-localhost", [*FEED, "--port", "9092"]),
     sound("upserts", OBSERVE),
-    sound("offsets-in-database", OBSERVE),
+    warned(sound("offsets-in-database", OBSERVE), "committed no offsets"),
     sound("outbox", RESET),
     sound("writes-dead-letters", [*FEED, "--dead-letter-topic", "dead-letters"]),
     dataclasses.replace(sound("writes-dead-letters", KEYED_DEAD_LETTERS), name="writes-keyed-dead-letters"),
@@ -169,6 +176,10 @@ COLLECTION = [
     sound("sends-digests", ID_FIELD),
     sound("bundles", ID_FIELD),
     sound("uses-retry-topic", RETRY_TOPIC),
+    dataclasses.replace(sound("commits-each-batch", KEYED_FEED), name="keeps-the-order-of-keys"),
+    warned(faulty("seeks-back", "", ONE_CRASH), "duplicate records in invoices"),
+    warned(faulty("writes-batches-backwards", "", [*KEYED_FEED, "--scenario", "crash-before-commit"]), "changed their order"),
+    warned(faulty("commits-last-offset", "", ONE_CRASH), "never committed the end"),
     undecided(sound("bundles"), "--id-field number"),
     undecided(faulty("commits-open-digests", ""), "--id-field number"),
     undecided(faulty("commits-open-checksums", ""), "--ignore-field checksum"),
@@ -303,11 +314,15 @@ def check(service, args, servers):
     if args.task == "quick":
         options += ["--quick"]
     code = run_in(directory, service, [milena(), "check", *options, "--", *install(service.library)[0], *service.arguments])
-    runs = json.loads((directory / "report.json").read_text())["runs"] if code in EXIT_CODES.values() else []
+    report = json.loads((directory / "report.json").read_text()) if code in EXIT_CODES.values() else {"runs": [], "warnings": []}
+    runs, warnings = report["runs"], " ".join(report["warnings"])
     results = [f"{run['scenario']} {run['verdict']} ({run['missing']} missing)" for run in runs if run["verdict"] != "passed"]
     is_right = code in EXIT_CODES.values() if args.task in ["frameworks", "quick"] else code == EXIT_CODES[service.verdict]
     if service.offer:
         is_right = is_right and any(service.offer in advice for run in runs for advice in run["advice"])
+    if args.task == "collection" and code == 0 and (service.warning not in warnings or (warnings and not service.warning)):
+        results.append(f"the warnings are: {warnings or 'none'}")
+        is_right = False
     if service.damage and code == 1:
         facts = [fact for run in runs if run["scenario"] == service.fault for fact in run["facts"]]
         if not any(fact.startswith("The damage") and service.damage in fact for fact in facts):

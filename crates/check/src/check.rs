@@ -192,6 +192,8 @@ impl ServiceCheck {
         let mut checker = Checker::new(Arc::clone(&self.setup), &self.comparison, Arc::clone(progress));
         let started_at = Instant::now();
         let (reference, can_play) = checker.establish_reference().await?;
+        self.report.warnings =
+            checker.warnings.iter().map(|warning| self.secrets.hide(&warning.to_string())).collect();
         self.publish(reference, started_at.elapsed(), progress)?;
         if !can_play {
             return Ok(());

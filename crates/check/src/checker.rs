@@ -25,6 +25,7 @@ use super::rules::reference::{CompareOptions, Reference};
 use super::rules::result::RunResult;
 use super::rules::steps::{Bisection, RoundInput, StepRound};
 use super::rules::verdict::{Guarantee, RunFacts, judge, judge_findings};
+use super::rules::warnings::{Warning, inspect_commits, inspect_results};
 use super::run::{Criteria, FinishedRun, RunKind, RunPlan, execute};
 use super::setup::Setup;
 use super::wording::headline;
@@ -40,6 +41,8 @@ pub(super) struct Checker {
     pub(super) setup: Arc<Setup>,
     progress: Arc<Progress>,
     pub(super) profile: Profile,
+    /// What looks wrong in the runs without faults.
+    pub(super) warnings: Vec<Warning>,
     guarantee: Guarantee,
     compare: CompareOptions,
     /// The results of the runs without faults, and what they agree on.
@@ -73,6 +76,7 @@ impl Checker {
             setup,
             progress,
             profile,
+            warnings: Vec::new(),
             guarantee,
             compare,
             other_topics: BTreeSet::new(),
@@ -152,7 +156,7 @@ impl Checker {
         }
 
         // The first result only lets the second run end early. A difference between the two is not the program's failure.
-        if self.add_reference(steady.result, &mut outcome.judgement).await?.is_none() {
+        if self.add_reference(steady.result.clone(), &mut outcome.judgement).await?.is_none() {
             return Ok(false);
         }
         let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Backlog) };
@@ -172,6 +176,8 @@ impl Checker {
             args.observe.is_none() || !backlog.result.lines.is_empty(),
             "--observe printed nothing after a run without faults. Run it by hand to see why: a pipeline hides the failure of all its commands but the last"
         );
+        self.warnings = inspect_results(&[&steady.result, &backlog.result], &self.compare);
+        self.warnings.extend(inspect_commits(steady.facts.last));
         self.profile.work_time = backlog.profile.work_time;
         self.profile.result_pause = backlog.profile.result_pause;
         self.profile.commits_reach_end &= backlog.profile.commits_reach_end;
@@ -179,10 +185,8 @@ impl Checker {
             self.reference.lock().1 = None;
             return Ok(is_plain_producer);
         };
-        outcome
-            .judgement
-            .facts
-            .insert(0, Fact::Reference { input_lines: backlog.facts.last.fed, parts: reference.parts() });
+        let totals = Fact::Reference { input_lines: backlog.facts.last.fed, parts: reference.parts() };
+        outcome.judgement.facts.splice(..0, [totals].into_iter().chain(reference.count_reached_inputs()));
         Ok(true)
     }
 

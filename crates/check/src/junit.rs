@@ -84,6 +84,10 @@ fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
             output: &run.output_tail,
         });
     }
+    // Most CI systems show only the output of a test case, and not that of its suite.
+    if let Some(reference) = cases.first_mut() {
+        reference.details.insert_str(0, &check.warning_lines());
+    }
     let mut add = |names: &[&'static str], element, message: String| {
         let case =
             |name| TestCase { name, element: Some(element), message: message.clone(), ..TestCase::default() };

@@ -29,6 +29,8 @@ pub(super) struct CheckReport {
     pub(super) left_out: BTreeMap<&'static str, Vec<&'static str>>,
     /// The runs that have no verdict yet. Only an interruption or an error leaves any at the end.
     pub(super) unfinished: Vec<&'static str>,
+    /// What looks wrong in the runs without faults, although it does not change the verdict.
+    pub(super) warnings: Vec<String>,
     /// The parts of the program's work that no run has compared.
     pub(super) not_compared: Vec<String>,
     /// The kinds of fault of which none was played.
@@ -102,7 +104,7 @@ impl CheckReport {
         self.caveats() + &self.verdict_line()
     }
 
-    /// The lines that say what the verdict does not cover.
+    /// The lines that say what the verdict does not cover, and the warnings.
     fn caveats(&self) -> String {
         let mut text = String::new();
         for (reason, names) in &self.skipped {
@@ -120,7 +122,11 @@ impl CheckReport {
         if !self.kinds_not_played.is_empty() {
             text += &format!("Not tried: {}.\n", self.kinds_not_played.join("; "));
         }
-        text
+        text + &self.warning_lines()
+    }
+
+    pub(super) fn warning_lines(&self) -> String {
+        self.warnings.iter().map(|warning| format!("Warning: {warning}\n")).collect()
     }
 
     fn verdict_line(&self) -> String {
@@ -129,8 +135,13 @@ impl CheckReport {
             0_usize => String::new(),
             faults => format!(", {faults} left out"),
         };
+        let warnings = match self.warnings.len() {
+            0 => String::new(),
+            1 => ", with a warning".to_owned(),
+            count => format!(", with {count} warnings"),
+        };
         format!(
-            "Verdict: {}. Faults: {} passed, {} failed, {} undecided{left_out}. Seed: {}.",
+            "Verdict: {}{warnings}. Faults: {} passed, {} failed, {} undecided{left_out}. Seed: {}.",
             self.verdict(),
             count(CheckVerdict::Passed),
             count(CheckVerdict::Failed),
@@ -284,6 +295,17 @@ mod tests {
         let html = CheckReport { runs: vec![run], ..CheckReport::default() }.to_html();
         for part in ["order-0017", r#""tag bad">missing<"#, ">program<", ">advice<", ">repeat<"] {
             assert_eq!(html.matches(part).count(), 1, "{part}");
+        }
+    }
+
+    #[test]
+    fn check_47_warning_is_in_each_report_and_does_not_change_the_verdict() {
+        let check = CheckReport { warnings: vec!["No commits.".to_owned()], ..report(&[Passed, Passed]) };
+        assert!(check.summary().starts_with("Warning: No commits.\nVerdict: passed, with a warning."));
+        for text in
+            [check.to_html(), serde_json::to_string(&check).unwrap(), JunitReport(&[&check]).to_string()]
+        {
+            assert!(text.contains("No commits."), "{text}");
         }
     }
 

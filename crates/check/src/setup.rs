@@ -117,12 +117,15 @@ impl Setup {
         })
     }
 
-    /// The lines of all files of `--feed`.
+    /// The lines of all files of `--feed`, with the number of their file in place of a partition.
     pub(super) fn fed_lines(&self) -> Vec<OutputRecord> {
-        let records = self.feeds.iter().flat_map(|file| &file.records);
-        records
-            .map(|record| OutputRecord::new(0, 0, record.key.as_deref(), record.value.as_deref()))
-            .collect()
+        let mut lines = Vec::new();
+        for (number, file) in (0..).zip(&self.feeds) {
+            for record in &file.records {
+                lines.push(OutputRecord::new(number, 0, record.key.as_deref(), record.value.as_deref()));
+            }
+        }
+        lines
     }
 
     pub(super) async fn start_cluster(&self, has_dead_host: bool) -> anyhow::Result<EmbeddedCluster> {

@@ -12,6 +12,7 @@ use super::rules::omissions::{FaultKind, Omission};
 use super::rules::plan::SlowInput;
 use super::rules::steps::{MAX_STEPS, RoundInput, StepAction, StepRound};
 use super::rules::story::{ProcessEnd, Story, StoryEvent};
+use super::rules::warnings::Warning;
 use crate::args::CompareMode;
 
 const MAX_EXAMPLE_CHARS: usize = 160;
@@ -58,7 +59,10 @@ impl Fact {
     pub(super) fn label(&self) -> Option<&'static str> {
         Some(match self {
             Self::SeenByBrokers(_) | Self::MissingEvidence(_) => return None,
-            Self::Reference { .. } | Self::RevisedReference(_) | Self::AcceptedRequests(_) => "reference",
+            Self::Reference { .. }
+            | Self::RevisedReference(_)
+            | Self::ReachedInputs { .. }
+            | Self::AcceptedRequests(_) => "reference",
             Self::AllowedDuplicates(..) | Self::AdditionalIds(..) | Self::Diverted(..) => "allowed",
             Self::Story(_) | Self::MissingByStop(_) => "story",
             Self::StepsFollowInput(..)
@@ -85,6 +89,7 @@ impl fmt::Display for Fact {
         match self {
             Self::Reference { input_lines, parts } => write!(f, "{} records in; out: {}.", HumanCount(*input_lines as u64), list(parts)),
             Self::RevisedReference(parts) => write!(f, "After one more run without faults, the reference is: {}.", list(parts)),
+            Self::ReachedInputs { source, inputs, total } => write!(f, "The {source} come from {} of the {} inputs.", HumanCount(*inputs as u64), HumanCount(*total as u64)),
             Self::AcceptedRequests(total) => write!(f, "{} accepted requests were looked for in the result.", HumanCount(*total)),
             Self::Missing { source, items, expected } => write!(f, "Missing {source}: {} of {}{}", HumanCount(items.total), HumanCount(*expected), examples(items)),
             Self::Unexpected(source, items) => write!(f, "Unexpected {source}: {}{}", HumanCount(items.total), examples(items)),
@@ -221,6 +226,17 @@ Make the result repeatable, or compare less of it:
   an --observe that prints no generated ids and no timestamps"),
             Self::IgnoreHeartbeats => f.write_str("Use --ignore-topic for heartbeats and metrics, or a longer --timeout if the program was still at work."),
             Self::OverloadedOrRace => f.write_str("The machine may have been overloaded. Otherwise it is a rare race, in the program or in its client library."),
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Duplicates(source, items) => write!(f, "Without any fault, the program wrote duplicate {source}: {}{}", HumanCount(items.total), examples(items)),
+            Self::Reordered(source, items) => write!(f, "Without any fault, {source} changed their order within a key. Records that came after the result of a later input: {}{}", HumanCount(items.total), examples(items)),
+            Self::NoCommits => f.write_str("The program committed no offsets while it ran. Unless it stores them elsewhere, a crash makes it repeat or skip its input."),
+            Self::UncommittedEnd(records) => write!(f, "The program never committed the end of its input, so it has a lag of {} when it is idle. It may commit the offset of the last record instead of the next one, or commit only full batches.", HumanCount(*records)),
         }
     }
 }

@@ -9,7 +9,7 @@ import threading
 import time
 import uuid
 
-from confluent_kafka import KafkaException
+from confluent_kafka import KafkaException, TopicPartition
 from shop import Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, crash, database
 from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
 from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
@@ -403,6 +403,36 @@ def keeps_one_dead_letter_per_key():
         writer.failed.clear()
         letters.flush()
         commit(consumer)
+
+
+def seeks_back():
+    """Every two seconds in which it has had input, it reads its last ten records again."""
+    consumer, writer, sought_at, ends = subscribe(), Writer(), time.monotonic(), {}
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.flush()
+        commit(consumer)
+        last = batch[-1]
+        if time.monotonic() - sought_at > 2 and last.offset() > ends.get(last.partition(), 0):
+            consumer.seek(TopicPartition("orders", last.partition(), max(last.offset() - 9, 0)))
+            sought_at, ends[last.partition()] = time.monotonic(), last.offset()
+
+
+def writes_batches_backwards():
+    consumer, writer = subscribe(), Writer()
+    for batch in batches(consumer):
+        writer.copy(reversed(batch))
+        writer.flush()
+        commit(consumer)
+
+
+def commits_last_offset():
+    consumer, writer = subscribe(), Writer()
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.flush()
+        offsets = {record.partition(): record.offset() for record in batch}
+        commit(consumer, offsets=[TopicPartition("orders", *entry) for entry in offsets.items()])
 
 
 main(globals())

@@ -25,6 +25,7 @@ pub(crate) struct InputIds {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct InputLines {
+    /// In place of a partition, each has the number of its file.
     records: Vec<OutputRecord>,
     unique_fields: Vec<Arc<InputIds>>,
     /// The lines with each value. See [`comparable_value`].
@@ -70,6 +71,12 @@ impl InputLines {
 
     pub(crate) fn total(&self) -> usize {
         self.records.len()
+    }
+
+    /// Returns the file and the key of a line, if it has a key. Lines that share both reach the program in their order.
+    pub(crate) fn ordering_key(&self, line: LineIndex) -> Option<(i32, &str)> {
+        let record = self.records.get(line.0)?;
+        Some((record.partition, record.key.as_deref()?))
     }
 
     pub(crate) fn count_lines_with_key(&self, key: &str) -> usize {
@@ -269,6 +276,11 @@ impl Listing {
 }
 
 impl Tracer {
+    /// Whether the results can be traced at all.
+    pub(crate) fn has_links(&self) -> bool {
+        !self.links.is_empty()
+    }
+
     /// `None` unless all links lead to the same line.
     pub(crate) fn line_of(&self, item: &Item) -> Option<LineIndex> {
         let parts = item.parts();

@@ -112,6 +112,12 @@ pub(crate) enum Fact {
         parts: Vec<ReferencePart>,
     },
     RevisedReference(Vec<ReferencePart>),
+    /// So many of the `total` lines of the input have a result in this source.
+    ReachedInputs {
+        source: Source,
+        inputs: usize,
+        total: usize,
+    },
     AcceptedRequests(u64),
     ReferencesDisagree,
     NeverSettles,

@@ -21,3 +21,4 @@ pub(super) mod story;
 #[cfg(test)]
 mod tests;
 pub(super) mod verdict;
+pub(super) mod warnings;

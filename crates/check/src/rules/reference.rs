@@ -89,6 +89,47 @@ pub(crate) struct Reference {
     ids: Option<Arc<InputIds>>,
 }
 
+/// All records of one output in the runs without faults, whichever of them are compared.
+pub(super) struct WholeOutput {
+    pub(super) source: Source,
+    /// The records of each run in their order, each with its item, which lacks only the ignored and the generated fields.
+    pub(super) runs: Vec<Vec<(Item, OutputRecord)>>,
+    /// Whether the runs agree only if duplicates are not counted.
+    pub(super) differs_in_copies: bool,
+}
+
+impl WholeOutput {
+    /// Returns each topic, and the observed lines.
+    pub(super) fn all(runs: &[&RunResult], options: &CompareOptions) -> Vec<Self> {
+        let names: BTreeSet<&String> = runs.iter().flat_map(|run| run.topics.keys()).collect();
+        let mut outputs = Vec::new();
+
+        for name in names {
+            let compared = find_form(name, runs, options);
+            let differs_in_copies = compared.mode == CompareMode::Distinct;
+            let form = Form { mode: CompareMode::Records, ..compared };
+            let with_items = |run: &&RunResult| {
+                run.records(name).iter().map(|record| (form.item(record), record.clone())).collect()
+            };
+            outputs.push(Self {
+                source: form.source(name),
+                runs: runs.iter().map(with_items).collect(),
+                differs_in_copies,
+            });
+        }
+
+        let with_items = |run: &&RunResult| {
+            run.lines.iter().map(|line| Item::of_line(line)).zip(run.line_records()).collect()
+        };
+        outputs.push(Self {
+            source: Source::Observed,
+            runs: runs.iter().map(with_items).collect(),
+            differs_in_copies: false,
+        });
+        outputs
+    }
+}
+
 impl Reference {
     /// # Errors
     /// Why the runs are no reference.
@@ -155,6 +196,23 @@ impl Reference {
             sources.push(difference);
         }
         Difference { sources }
+    }
+
+    /// Says for each output that can be traced how many lines of the input have a result there.
+    pub(crate) fn count_reached_inputs(&self) -> Vec<Fact> {
+        let mut facts = Vec::new();
+        for output in &self.outputs {
+            let lines: Option<BTreeSet<_>> =
+                output.items.iter().map(|(item, _)| output.tracer.line_of(item)).collect();
+            if let Some(lines) = lines.filter(|lines| !lines.is_empty()) {
+                facts.push(Fact::ReachedInputs {
+                    source: output.comparison.source(),
+                    inputs: lines.len(),
+                    total: self.input.total(),
+                });
+            }
+        }
+        facts
     }
 
     pub(crate) fn parts(&self) -> Vec<ReferencePart> {

@@ -3,6 +3,7 @@
 mod comparison;
 mod dead_letters;
 mod explanation;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
