@@ -56,6 +56,7 @@ ONE_CRASH = [*FEED, "--scenario", "crash-before-commit"]
 PSQL = f'{postgres_program("psql")} "$DATABASE_URL" -qAtc'
 SHOP_TABLES = """
     create table invoices (id text primary key, amount int);
+    create table positions (id text primary key, customer text, position int);
     create table inbox (id text primary key);
     create table balances (customer text primary key, total int)"""
 EMPTY_TABLES = f'{PSQL} "delete from invoices; delete from inbox; delete from balances"'
@@ -63,6 +64,7 @@ SELECT_INVOICES = ["--observe", f'{PSQL} "select * from invoices"']
 # The dependencies of a service, and its options.
 INVOICES = ["db"], [*FEED, "--reset", EMPTY_TABLES, *SELECT_INVOICES]
 BALANCES = ["db"], [*FEED, "--reset", EMPTY_TABLES, "--observe", f'{PSQL} "select * from balances"']
+POSITIONS = ["db"], [*KEYED_FEED, "--reset", f'{PSQL} "delete from positions"', "--observe", f'{PSQL} "select * from positions"']
 MARKERS = ["cache", "db"], [*FEED, "--reset", f'{EMPTY_TABLES} && redis-cli -u "$REDIS_URL" flushdb', *SELECT_INVOICES]
 PAYMENTS = ["payments"], [*FEED, "--reset", 'curl -sfX DELETE "$PAYMENTS$ACCOUNT"', "--observe", 'curl -sf "$PAYMENTS$ACCOUNT"']
 
@@ -77,7 +79,7 @@ class Service:
     # For a faulty service: the run that must fail.
     fault: str = ""
     orders: int = 1000
-    # For a check that must be undecided: an option that its advice must offer.
+    # For a check that must be undecided: an option that its advice must offer, or the cause that it must name.
     offer: str = ""
     # A part of the warning that the check must print. A sound service without one must get none.
     warning: str = ""
@@ -150,6 +152,8 @@ COLLECTION = [
     dependent("exits-at-database-error", INVOICES),
     dependent("stops-at-database-error", INVOICES, "dependency-down"),
     dependent("retries-on-dead-connection", INVOICES, "dependency-down"),
+    dependent("gives-each-key-one-worker", POSITIONS),
+    undecided(dependent("shares-keys-between-workers", POSITIONS), "suspect a race"),
     sound("default-timeouts"),
     sound("commits-each-batch"),
     sound("retries-for-ever"),

@@ -216,8 +216,9 @@ impl fmt::Display for Advice {
             Self::CommitsLastOffset => f.write_str("The program's commits never reach the end of its input, so each restart repeats records. It probably commits the offset of the last record instead of the next offset."),
             Self::StateOutsideTransaction => f.write_str("The program probably keeps state or a position that is not rolled back with its transaction. If it reads its own topics, it could also be reading aborted records."),
             Self::ProcessesTwice => f.write_str("Records were redelivered, and the program has probably processed them a second time. That needs exactly-once processing, with the output, the state and the offsets in one transaction."),
+            Self::SuspectRaceOrHang => f.write_str("The runs had the same input and no fault, and differed only in its pace. So first suspect a race, such as workers that handle the records of one key at the same time, or a hang that has left work undone. Comparing less would hide such a bug."),
             Self::MakeRepeatable => f.write_str("\
-Make the result repeatable, or compare less of it:
+Only if the difference above is intended, make the result repeatable, or compare less of it:
   --reset COMMAND if the program keeps state outside of Kafka
   --key-separator TEXT if the result depends on the order of related lines, which must then share a key
   --ignore-field PATH or --compare TOPIC=records|latest|keys if a part of each record varies

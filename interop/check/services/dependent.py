@@ -9,6 +9,7 @@ import json
 import os
 import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
 from shop import Writer, batches, commit, crash, main, order, polls, stopping, subscribe
@@ -188,6 +189,31 @@ def invoices_without_receipt():
             writer.send(record.key(), json.dumps({"id": order(record)["id"], "receipt": receipt}))
         writer.flush()
         commit(consumer)
+
+
+def number_orders(worker_of):
+    """Stores each order with its position among those of its customer. Four threads share the records of a poll."""
+    databases = [Database() for _ in range(4)]
+    statement = "insert into positions select %(id)s, %(customer)s, count(*) from positions where customer = %(customer)s on conflict do nothing"
+
+    def work(number, batch):
+        for record in batch:
+            if worker_of(record) % len(databases) == number:
+                retry(lambda: databases[number].execute(statement, order(record)))
+
+    consumer = subscribe()
+    with ThreadPoolExecutor(len(databases)) as pool:
+        for batch in batches(consumer):
+            list(pool.map(work, range(len(databases)), itertools.repeat(batch)))
+            commit(consumer)
+
+
+def shares_keys_between_workers():
+    number_orders(worker_of=lambda record: record.offset())
+
+
+def gives_each_key_one_worker():
+    number_orders(worker_of=lambda record: sum(record.key()))
 
 
 def pay_each(key_of_attempt):

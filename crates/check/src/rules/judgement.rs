@@ -249,6 +249,7 @@ pub(crate) enum Advice {
     CommitsLastOffset,
     StateOutsideTransaction,
     ProcessesTwice,
+    SuspectRaceOrHang,
     MakeRepeatable,
     IgnoreHeartbeats,
     OverloadedOrRace,

@@ -246,7 +246,8 @@ impl ExpectedOutput {
         let items = agree(&comparison.source(), runs.iter().map(|run| comparison.items(run))).map_err(
             |difference| {
                 let facts = [Fact::ReferencesDisagree].into_iter().chain(difference.facts());
-                let advice = listing.iter().map(id_field_advice).chain([Advice::MakeRepeatable]);
+                let options = listing.iter().map(id_field_advice).chain([Advice::MakeRepeatable]);
+                let advice = [Advice::SuspectRaceOrHang].into_iter().chain(options);
                 Judgement::undecided(facts.collect(), advice.collect())
             },
         )?;

@@ -173,7 +173,7 @@ fn check_24_only_random_ids_and_times_of_the_run_are_generated() {
 fn check_24_payload_that_differs_is_never_ignored_unasked() {
     let runs = [&result(r#"a={"to":"a","body":"1,2"}"#), &result(r#"a={"to":"a","body":"2,1"}"#)];
     let undecided = Reference::derive(&runs, &CompareOptions::default()).unwrap_err();
-    let advice = undecided.advice[0].to_string();
+    let advice = undecided.advice[1].to_string();
     assert!(
         undecided.verdict == Undecided && advice.contains("--ignore-field") && advice.contains("--id-field")
     );

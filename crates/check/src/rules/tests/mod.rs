@@ -160,7 +160,9 @@ proptest! {
     ) {
         let backlog = service.run(2, (0..8).rev().filter(|id| *id != lost));
         let derived = Reference::derive(&[&service.run(1, 0..8), &backlog], &CompareOptions::default());
-        prop_assert!(derived.unwrap_err().facts.len() > 1);
+        let undecided = derived.unwrap_err();
+        prop_assert!(undecided.facts.len() > 1);
+        prop_assert_eq!(undecided.advice, [Advice::SuspectRaceOrHang, Advice::MakeRepeatable]);
     }
 
     /// Each id is a prefix of the next one.
