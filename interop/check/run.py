@@ -139,6 +139,7 @@ COLLECTION = [
     dependent("marks-in-redis-before-work", MARKERS, "crash-at-dependency", "killed after step 1 at cache"),
     dependent("pays-again-with-same-key", PAYMENTS),
     dependent("pays-again-with-new-key", PAYMENTS, "dependency-loses-response", "step 1 at payments is lost"),
+    dependent("only-logs-error-status", PAYMENTS, "dependency-down", "answers with the status 503"),
     dependent("parks-after-three-retries", INVOICES, options=["--dead-letter-topic", "dead-letters"]),
     dependent("skips-after-three-retries", INVOICES, "dependency-down", "db goes down briefly before step 1"),
     dependent("retries-database-errors", INVOICES),

@@ -270,6 +270,11 @@ impl ServiceCheck {
         self.report.not_compared =
             checker.omissions().iter().map(|omission| self.secrets.hide(&omission.to_string())).collect();
         self.report.kinds_not_played = FaultKind::not_among(played).iter().map(ToString::to_string).collect();
+        for name in checker.dependencies_without_error_responses() {
+            self.report
+                .kinds_not_played
+                .push(format!("error responses from {name}, which uses TLS or HTTP/2"));
+        }
     }
 
     fn publish(&mut self, run: RunOutcome, time: Duration, progress: &Progress) -> anyhow::Result<()> {

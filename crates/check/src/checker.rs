@@ -23,7 +23,7 @@ use super::rules::omissions::{Omission, omissions};
 use super::rules::plan::{Profile, Setting, SlowInput};
 use super::rules::reference::{CompareOptions, Reference};
 use super::rules::result::RunResult;
-use super::rules::steps::{Bisection, RoundInput, StepRound};
+use super::rules::steps::{Bisection, RoundInput, StepRound, WireProtocol};
 use super::rules::verdict::{Guarantee, RunFacts, judge, judge_findings};
 use super::rules::warnings::{Warning, inspect_commits, inspect_results};
 use super::run::{Criteria, FinishedRun, RunKind, RunPlan, execute};
@@ -102,6 +102,14 @@ impl Checker {
             None => return Vec::new(),
         };
         omissions(&parts, &self.other_topics, self.setup.args.observe.is_some())
+    }
+
+    /// Returns the dependencies that may be HTTP APIs, but whose requests the proxy cannot answer.
+    pub(super) fn dependencies_without_error_responses(&self) -> impl Iterator<Item = &str> {
+        let dependencies = self.setup.args.dependencies.iter().zip(&self.profile.steps.protocols);
+        let opaque =
+            dependencies.filter(|(_, protocol)| matches!(protocol, WireProtocol::Http2 | WireProtocol::Tls));
+        opaque.map(|(dependency, _)| dependency.name.as_str())
     }
 
     /// Makes the runs without faults. Also returns whether faults can be played.

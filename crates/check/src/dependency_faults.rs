@@ -67,7 +67,12 @@ impl Run<'_> {
                 "the program sent nothing to the dependency {name} after it had received input, so no fault can be played there. It must connect to {{{name}}}, and not to the real address"
             );
         }
-        Ok(StepProfile { steps: counts.iter().map(StepCounts::steps).collect(), commits_each_portion })
+        let protocols = self.proxies.iter().map(|proxy| proxy.traffic().protocols.protocol()).collect();
+        Ok(StepProfile {
+            steps: counts.iter().map(StepCounts::steps).collect(),
+            protocols,
+            commits_each_portion,
+        })
     }
 
     /// Plays the rounds of the plan. Returns the one that has not reached its step, if there is one.
@@ -158,7 +163,8 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Returns the number of steps that were forwarded until the end of the disturbance; `None` if the step got no response to withhold.
+    /// Returns the number of steps that were forwarded until the end of the disturbance; `None` if the step got no response to withhold, or if
+    /// no request was there for an error response.
     async fn disturb(
         &self,
         step: HeldStep,
@@ -211,6 +217,22 @@ impl Run<'_> {
             LoseResponse => {
                 let _entry = self.supervisor.record_fault(description);
                 step.reset();
+            }
+            ErrorResponses => {
+                let proxy = &self.proxies[round.dependency.0];
+                let responses_before = proxy.traffic().error_responses;
+                let _entry = self.supervisor.record_fault(description);
+
+                let outage = async {
+                    // The held step goes on, and is the first one to get the error.
+                    drop(step);
+                    self.release_during_fault(round);
+                    sleep(BRIEF_OUTAGE).await;
+                };
+                proxy.answer_errors_during(outage).await;
+                if proxy.traffic().error_responses == responses_before {
+                    return Ok(None);
+                }
             }
             BriefOutage | LongOutage => {
                 let (_entry, exits) =

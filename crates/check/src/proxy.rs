@@ -1,11 +1,14 @@
-//! [`Proxy`]: stands between the program and one of its dependencies, and knows no protocol.
+//! [`Proxy`]: stands between the program and one of its dependencies, and forwards any protocol.
 //!
 //! It forwards bytes and counts [steps](super::rules::steps). A fault can [`intercept`](Proxy::intercept) the steps, and then decides about
 //! each one. A connection has one buffer for each direction, and reads no more until that is written.
+//!
+//! The only protocol that it speaks is plain HTTP/1, in which it can [answer with an error](Proxy::answer_errors_during).
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
@@ -15,9 +18,9 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::rules::steps::Turn;
+use super::rules::steps::{SeenProtocols, Turn, WireProtocol};
 use crate::args::dependency::Dependency;
 
 const BUFFER_BYTES: usize = 16 * 1024;
@@ -27,6 +30,11 @@ const MAX_CONNECTIONS: u16 = 1_024;
 const BIND_ATTEMPTS: u32 = 100;
 const BIND_INTERVAL: Duration = Duration::from_millis(20);
 const FAILURE_INTERVAL: Duration = Duration::from_millis(200);
+/// It closes the connection, so that the proxy need not find the end of the request.
+const ERROR_RESPONSE: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+/// How long a client may take to close its connection after that response.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Dropping it resets its connections.
 pub(super) struct Proxy {
@@ -40,6 +48,8 @@ struct ProxyState {
     dependency: Dependency,
     traffic: Mutex<StepTraffic>,
     interceptor: Mutex<Option<mpsc::Sender<HeldStep>>>,
+    /// Whether HTTP/1 requests get an error response instead of being forwarded.
+    answers_errors: AtomicBool,
     /// Why the proxy could not serve a connection, although no fault was meant to prevent that.
     failure: Mutex<Option<String>>,
 }
@@ -48,6 +58,9 @@ struct ProxyState {
 pub(super) struct StepTraffic {
     /// The steps that have been forwarded.
     pub(super) steps: u64,
+    pub(super) protocols: SeenProtocols,
+    /// The requests that have got an error response instead.
+    pub(super) error_responses: u64,
     unanswered: u64,
     answered_at: Option<Instant>,
 }
@@ -65,6 +78,7 @@ impl Proxy {
             dependency: dependency.clone(),
             traffic: Mutex::default(),
             interceptor: Mutex::default(),
+            answers_errors: false.into(),
             failure: Mutex::default(),
         });
         let proxy = Self { address: socket.local_addr()?, shared, server: JoinSet::new().into() };
@@ -100,6 +114,14 @@ impl Proxy {
         let output = outage.await;
         self.listen(socket).await.with_context(context)?;
         Ok(output)
+    }
+
+    /// Answers each HTTP/1 request with the status 503 until `outage` has ended. The dependency sees none of them.
+    pub(super) async fn answer_errors_during<T>(&self, outage: impl Future<Output = T>) -> T {
+        self.shared.answers_errors.store(true, Ordering::Relaxed);
+        let output = outage.await;
+        self.shared.answers_errors.store(false, Ordering::Relaxed);
+        output
     }
 
     async fn listen(&self, socket: TcpSocket) -> io::Result<()> {
@@ -184,10 +206,18 @@ impl ProxyState {
         };
         let has_ended_in_order = tokio::select! {
             biased;
-            () = wait_for_gate(&connection.gate, |gate| gate == Gate::Closed) => false,
+            () = wait_for_gate(&connection.gate, |gate| matches!(gate, Gate::Closed | Gate::AnswersError)) => false,
             forwarded = forwarding => forwarded.is_ok(),
         };
         (client.has_ended_in_order, server.has_ended_in_order) = (has_ended_in_order, has_ended_in_order);
+
+        let answers_error = *connection.gate.borrow() == Gate::AnswersError;
+        if answers_error {
+            drop(server);
+            self.traffic.lock().error_responses += 1;
+            client.has_ended_in_order =
+                matches!(timeout(CLOSE_TIMEOUT, client.answer_error()).await, Ok(Ok(())));
+        }
     }
 }
 
@@ -202,6 +232,13 @@ impl ProxySocket {
         // This fails only if the connection is already broken, which the first read reports.
         let _ = stream.set_nodelay(true);
         Self { stream, has_ended_in_order: false }
+    }
+
+    /// Reads the rest of the request too. Closing a socket with unread bytes resets it, and the client could then lose the response.
+    async fn answer_error(&mut self) -> io::Result<()> {
+        self.stream.write_all(ERROR_RESPONSE).await?;
+        self.stream.shutdown().await?;
+        tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await.map(drop)
     }
 }
 
@@ -222,6 +259,8 @@ enum Gate {
     /// The step is forwarded, and its response will be held.
     AwaitsResponse,
     HoldsResponse,
+    /// The step is discarded, and the connection ends with an error response.
+    AnswersError,
     /// This state is final, and what was held is discarded.
     Closed,
 }
@@ -254,8 +293,17 @@ impl ProxyConnection<'_> {
                 drop(interceptor);
                 wait_for_gate(&self.gate, |gate| !matches!(gate, Gate::HoldsRequest | Gate::Closed)).await;
             }
+
+            let protocol =
+                if begins_step { WireProtocol::of_step(&buffer[..length]) } else { WireProtocol::Other };
+            if protocol == WireProtocol::Http1 && self.proxy.answers_errors.load(Ordering::Relaxed) {
+                set_gate(&self.gate, Gate::AnswersError);
+                return std::future::pending().await;
+            }
+
             if self.turn.lock().record_request() {
                 let traffic = &mut *self.proxy.traffic.lock();
+                traffic.protocols.record(protocol);
                 (traffic.steps, traffic.unanswered) = (traffic.steps + 1, traffic.unanswered + 1);
             }
             server.write_all(&buffer[..length]).await?;
@@ -414,6 +462,24 @@ mod tests {
         assert!(tokio::join!(step.withhold_response(), responding).0);
         step.reset();
         assert_reset(client).await;
+        assert_reset(server).await;
+    }
+
+    #[tokio::test]
+    async fn check_48_large_request_gets_the_error_response_and_never_reaches_the_dependency() {
+        let (proxy, listener) = start().await;
+        let (mut client, server) = connect(&proxy, &listener).await;
+        let body = "x".repeat(20 * BUFFER_BYTES);
+        let request = format!("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+
+        let mut response = Vec::new();
+        let requesting = async {
+            client.write_all(request.as_bytes()).await?;
+            client.read_to_end(&mut response).await
+        };
+        proxy.answer_errors_during(requesting).await.unwrap();
+
+        assert_eq!(response, ERROR_RESPONSE);
         assert_reset(server).await;
     }
 

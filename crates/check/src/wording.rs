@@ -206,7 +206,7 @@ impl fmt::Display for Advice {
             Self::SkipsRedelivered => f.write_str("The record was redelivered, and still has no result. The program probably marks a record as done before its result is durable, and then skips it."),
             Self::DropsAtRevocation => f.write_str("The program probably commits or drops unfinished work when its partitions are revoked. In the revocation callback, commit only the work that is finished."),
             Self::NoRewindAfterAbort => f.write_str("The program probably goes on reading after it has aborted a transaction. Seek back to the committed offsets, or exit."),
-            Self::IgnoresDependencyError => f.write_str("The program probably goes on with the next record after an error of its dependency, at once, after a few retries or at a shutdown, or it keeps the failed record only in memory. Retry until it succeeds, write a dead letter, or exit."),
+            Self::IgnoresDependencyError => f.write_str("The program probably goes on with the next record after an error of its dependency or an error status in its response, at once, after a few retries or at a shutdown, or it keeps the failed record only in memory. Retry until it succeeds, write a dead letter, or exit."),
             Self::NeverReconnects => f.write_str("The dependency was back, and the process was alive. It probably retries on a dead connection, or an error has ended the thread that does its work. Reconnect after an error, or exit. If it waits for a lease or a backoff, make --timeout longer than that."),
             Self::RetryNotIdempotent => f.write_str("No record was redelivered, so the program or its library has probably repeated a request that had already succeeded. Give all attempts the same idempotency key, or use a unique key."),
             Self::IgnoresFailedWrite => f.write_str("The program probably goes on after a failed write. Check the result of each write to each topic, and retry or exit if one fails."),
@@ -352,6 +352,9 @@ pub(super) fn describe_round(round: StepRound, dependency: &str) -> String {
         StepAction::KillAfter => format!("the program is killed after step {step} at {dependency}"),
         StepAction::LoseResponse => format!("the response to step {step} at {dependency} is lost"),
         StepAction::BriefOutage => format!("{dependency} goes down briefly before step {step}"),
+        StepAction::ErrorResponses => {
+            format!("{dependency} briefly answers with the status 503, starting at step {step}")
+        }
         StepAction::LongOutage => format!("{dependency} goes down for a long time before step {step}"),
         StepAction::KillDuringOutage => {
             format!("{dependency} goes down before step {step}, and the program is killed before it is back")

@@ -216,7 +216,7 @@ def gives_each_key_one_worker():
     number_orders(worker_of=lambda record: sum(record.key()))
 
 
-def pay_each(key_of_attempt):
+def pay_each(key_of_attempt, checks_status=True):
     import http.client
 
     api = http.client.HTTPConnection(os.environ["PAYMENTS"], timeout=60)
@@ -224,10 +224,15 @@ def pay_each(key_of_attempt):
     def pay(order, attempt):
         try:
             api.request("POST", os.environ["ACCOUNT"], json.dumps(order), {"Idempotency-Key": key_of_attempt(order, attempt)})
-            api.getresponse().read()
+            response = api.getresponse()
+            response.read()
         except (OSError, http.client.HTTPException) as error:
             api.close()
             raise OSError(repr(error)) from error
+        if response.status >= 500:
+            print("the status is", response.status, flush=True)
+            if checks_status:
+                raise OSError("the payment has failed")
 
     def handle(order):
         attempts = itertools.count()
@@ -243,6 +248,10 @@ def pays_again_with_new_key():
 
 def pays_again_with_same_key():
     pay_each(lambda order, _: f"order-{order['id']}")
+
+
+def only_logs_error_status():
+    pay_each(lambda order, _: f"order-{order['id']}", checks_status=False)
 
 
 def connect_to_redis():

@@ -154,7 +154,7 @@ impl Fault {
             ),
             Self::Dependency(DependencyFault::Outage) => (
                 "dependency-down",
-                "a dependency resets and refuses all connections while input arrives: for 2 s from each step, and once for up to 32 s",
+                "a dependency resets and refuses all connections while input arrives: for 2 s from each step, and once for up to 32 s; an HTTP API also answers with the status 503 for 2 s",
             ),
             Self::Cluster(scenario) => (scenario.name(), scenario.description()),
         }

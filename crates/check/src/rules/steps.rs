@@ -74,11 +74,69 @@ impl StepCounts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DependencyId(pub(crate) usize);
 
+/// The protocol of a dependency, as far as the check tells protocols apart. It can make up an error response only in plain HTTP/1.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum WireProtocol {
+    Http1,
+    Http2,
+    Tls,
+    #[default]
+    Other,
+}
+
+impl WireProtocol {
+    /// Recognises the first bytes of a step. HTTP/2 and TLS show only in the first step of a connection.
+    pub(crate) fn of_step(bytes: &[u8]) -> Self {
+        // The parser has no room for headers, so it stops after the request line.
+        let mut request = httparse::Request::new(&mut []);
+        let is_valid = matches!(request.parse(bytes), Ok(_) | Err(httparse::Error::TooManyHeaders));
+
+        if is_valid && request.version.is_some() {
+            Self::Http1
+        } else if bytes.starts_with(b"PRI * HTTP/2.0") {
+            Self::Http2
+        } else if matches!(bytes, [0x16, 0x03, _, _, _, 0x01, ..]) {
+            // A handshake record with a ClientHello.
+            Self::Tls
+        } else {
+            Self::Other
+        }
+    }
+}
+
+/// The protocols of the steps at one dependency.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SeenProtocols {
+    http1_steps: u64,
+    other_steps: u64,
+    /// HTTP/2 or TLS, if a connection has begun with it.
+    opaque: Option<WireProtocol>,
+}
+
+impl SeenProtocols {
+    pub(crate) fn record(&mut self, protocol: WireProtocol) {
+        match protocol {
+            WireProtocol::Http1 => self.http1_steps += 1,
+            WireProtocol::Http2 | WireProtocol::Tls => self.opaque = Some(protocol),
+            WireProtocol::Other => self.other_steps += 1,
+        }
+    }
+
+    /// A single request that other steps follow is the upgrade of a connection, for example to a WebSocket. A fault would wait in vain for
+    /// another one.
+    pub(crate) fn protocol(self) -> WireProtocol {
+        let is_http1 = self.http1_steps > 1 || (self.http1_steps == 1 && self.other_steps == 0);
+        if is_http1 { WireProtocol::Http1 } else { self.opaque.unwrap_or_default() }
+    }
+}
+
 /// How a program works at its dependencies.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StepProfile {
     /// The number of steps that follow a portion of input, by [`DependencyId`].
     pub(crate) steps: Vec<u64>,
+    /// The protocol of each dependency, by [`DependencyId`].
+    pub(crate) protocols: Vec<WireProtocol>,
     /// Whether the program commits even a single line, so that a commit shows when it has finished a portion.
     pub(crate) commits_each_portion: bool,
 }
@@ -90,6 +148,8 @@ pub(crate) enum StepAction {
     KillAfter,
     LoseResponse,
     BriefOutage,
+    /// For as long as a brief outage, each HTTP request gets the status 503.
+    ErrorResponses,
     LongOutage,
     /// The dependency goes down, and the program is killed before it is back.
     KillDuringOutage,
@@ -135,6 +195,9 @@ impl StepProfile {
     /// begins only at the last step, which is the most likely one to write. So do the two stops during an outage. The kill catches a
     /// program that keeps its failed records in memory for a retry, and commits them in the meantime. SIGTERM catches one that leaves its
     /// retry loop at a shutdown, and then commits.
+    ///
+    /// Where a brief outage is played at an HTTP API, so are error responses. Most libraries raise an error if a connection fails, but leave
+    /// it to the program to look at the status of a response.
     pub(crate) fn rounds(&self, fault: DependencyFault, has_tail: bool) -> Vec<StepRound> {
         use StepAction::*;
 
@@ -151,6 +214,9 @@ impl StepProfile {
             let mut add = |input, step, actions: &[StepAction]| {
                 let dependency = DependencyId(index);
                 rounds.extend(actions.iter().map(|&action| StepRound { dependency, step, action, input }));
+                if actions.contains(&BriefOutage) && self.protocols.get(index) == Some(&WireProtocol::Http1) {
+                    rounds.push(StepRound { dependency, step, action: ErrorResponses, input });
+                }
             };
             let last_step = MAX_STEPS.min(*steps);
             for input in [RoundInput::Line].into_iter().chain(has_tail.then_some(RoundInput::Tail)) {
@@ -219,6 +285,21 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn check_48_error_responses_meet_the_steps_of_a_brief_outage_only_in_http_1(
+            steps in 1..2 * MAX_STEPS,
+            protocol in prop::sample::select(&[WireProtocol::Http1, WireProtocol::Http2, WireProtocol::Tls, WireProtocol::Other][..]),
+            has_tail: bool,
+        ) {
+            let profile = StepProfile { steps: vec![steps], protocols: vec![protocol], ..StepProfile::default() };
+            let rounds = profile.rounds(DependencyFault::Outage, has_tail);
+            let places = |action| -> Vec<_> {
+                rounds.iter().filter(|round| round.action == action).map(|round| (round.input, round.step)).collect()
+            };
+            let expected = if protocol == WireProtocol::Http1 { places(StepAction::BriefOutage) } else { Vec::new() };
+            prop_assert_eq!(places(StepAction::ErrorResponses), expected);
+        }
+
         /// Each exchange has its numbers of reads for the request and for the response.
         #[test]
         fn check_30_round_trip_is_one_step_however_its_bytes_are_split(
@@ -282,6 +363,28 @@ mod tests {
             let (culprit, runs) = bisect(first..first + is_harmful.len(), fails);
             prop_assert_eq!(culprit, is_harmful.iter().position(|is| *is).map(|index| first + index));
             prop_assert!(runs <= is_harmful.len().ilog2() + 2);
+        }
+    }
+
+    #[test]
+    fn check_48_protocol_is_recognised_by_the_first_bytes_of_the_steps() {
+        use WireProtocol::{Http1, Http2, Other, Tls};
+
+        let post = b"POST /pay HTTP/1.1\r\nHost: a\r\n\r\n{}";
+        let cases: [(&[&[u8]], _); 8] = [
+            (&[post], Http1),
+            (&[b"GET / HTTP/1.0\r\n\r\n"], Http1),
+            (&[post, b"a body after 100 Continue", post], Http1),
+            (&[b"GET /socket HTTP/1.1\r\nUpgrade: websocket\r\n\r\n", b"\x81\x05hello"], Other),
+            (&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"\0\0\x04"], Http2),
+            (&[b"\x16\x03\x01\x02\0\x01\0", b"\x17\x03\x03"], Tls),
+            (&[b"GET price\r\n", b"GET price"], Other),
+            (&[b"Q\0\0\0\x0dselect 1\0"], Other),
+        ];
+        for (steps, expected) in cases {
+            let mut seen = SeenProtocols::default();
+            steps.iter().for_each(|bytes| seen.record(WireProtocol::of_step(bytes)));
+            assert_eq!(seen.protocol(), expected, "{steps:?}");
         }
     }
 
