@@ -39,6 +39,7 @@ PYTHON_LIBRARIES = {
     "confluent-kafka": "confluent-kafka==2.16.2", "faststream": "faststream[kafka]==0.7.8", "quix": "quixstreams==3.28.1",
     "faust": "faust-streaming==0.15.3 aiokafka==0.14.0", "databases": "confluent-kafka==2.16.2 psycopg2-binary==2.9.13 redis==8.2.1",
 }
+JAVA_SERVICES = {"streams": "StreamsService", "spring-boot": "SpringBootService"}
 EXIT_CODES = {"passed": 0, "failed": 1, "undecided": 3}
 
 FEED = ["--feed", "orders=orders.jsonl"]
@@ -63,6 +64,7 @@ EMPTY_TABLES = f'{PSQL} "delete from invoices; delete from inbox; delete from ba
 SELECT_INVOICES = ["--observe", f'{PSQL} "select * from invoices"']
 # The dependencies of a service, and its options.
 INVOICES = ["db"], [*FEED, "--reset", EMPTY_TABLES, *SELECT_INVOICES]
+BREAK_INVOICES = ["--break", f'{PSQL} "alter table invoices rename to away"', "--repair", f'{PSQL} "alter table if exists away rename to invoices"']
 BALANCES = ["db"], [*FEED, "--reset", EMPTY_TABLES, "--observe", f'{PSQL} "select * from balances"']
 POSITIONS = ["db"], [*KEYED_FEED, "--reset", f'{PSQL} "delete from positions"', "--observe", f'{PSQL} "select * from positions"']
 MARKERS = ["cache", "db"], [*FEED, "--reset", f'{EMPTY_TABLES} && redis-cli -u "$REDIS_URL" flushdb', *SELECT_INVOICES]
@@ -117,6 +119,12 @@ def postgres_sink(program, reset):
     return Service(f"postgres-{program}", options, "postgres-sinks", [program], dependencies=["db"], tables=tables)
 
 
+def spring(handler, fault=""):
+    options = [*INVOICES[1], *BREAK_INVOICES]
+    verdict = "failed" if fault else "passed"
+    return Service(f"spring-{handler}", options, "spring-boot", [f"--handler={handler}"], verdict, fault, dependencies=["db"])
+
+
 def framework(library, *arguments):
     name = f"{library}-changed" if "changed" in arguments else library
     # Most of these services send one request for each record, and some libraries do not create topics.
@@ -132,6 +140,8 @@ COLLECTION = [
     sound("writes-rare-alerts"),
     faulty("gives-up-rare-alerts", "refused-writes"),
     warned(postgres_sink("exactly-once", "delete from payments; delete from offsets"), "committed no offsets"),
+    spring("default-handler", "dependency-fails"),
+    spring("unlimited-retries"),
     postgres_sink("sink", "delete from payments"),
     dependent("uses-one-transaction", BALANCES),
     dependent("uses-two-transactions", BALANCES, "crash-at-dependency", "killed after step 1 at db"),
@@ -142,7 +152,8 @@ COLLECTION = [
     dependent("only-logs-error-status", PAYMENTS, "dependency-down", "answers with the status 503"),
     dependent("parks-after-three-retries", INVOICES, options=["--dead-letter-topic", "dead-letters"]),
     dependent("skips-after-three-retries", INVOICES, "dependency-down", "db goes down briefly before step 1"),
-    dependent("retries-database-errors", INVOICES),
+    dependent("retries-database-errors", INVOICES, options=BREAK_INVOICES),
+    dependent("skips-after-ten-failed-statements", INVOICES, "dependency-fails", options=BREAK_INVOICES),
     dependent("swallows-database-errors", INVOICES, "dependency-down", "db goes down briefly before step 1"),
     dependent("retries-full-batches", INVOICES),
     dependent("drops-full-batches", INVOICES, "dependency-down", "of a burst"),
@@ -150,7 +161,7 @@ COLLECTION = [
     dependent("commits-queued-retries", INVOICES, "dependency-down", "is killed before it is back"),
     dependent("commits-when-stopped", INVOICES, "dependency-down", "gets SIGTERM before it is back"),
     dependent("invoices-without-receipt", (["db"], FEED), "dependency-down", "db goes down briefly before step 1"),
-    dependent("exits-at-database-error", INVOICES),
+    dependent("exits-at-database-error", INVOICES, options=BREAK_INVOICES),
     dependent("stops-at-database-error", INVOICES, "dependency-down"),
     dependent("retries-on-dead-connection", INVOICES, "dependency-down"),
     dependent("gives-each-key-one-worker", POSITIONS),
@@ -261,8 +272,8 @@ def install(library):
             execute(sys.executable, "-m", "pip", "install", "--quiet", "--target", home, *PYTHON_LIBRARIES[library].split())
         variables = {"PYTHONPATH": home, "PYTHONPYCACHEPREFIX": WORK / "pycache", "PYTHONDONTWRITEBYTECODE": ""}
         return [sys.executable, "-S", *sources.glob(f"copy_{library}.py")], variables
-    if library == "streams":
-        main = "StreamsService"
+    if library in JAVA_SERVICES:
+        main = JAVA_SERVICES[library]
         if not home.exists():
             execute("mvn", "-q", "-B", f"-P{library}", f"-DoutputDirectory={home}", "dependency:copy-dependencies", cwd=HERE.parent / "frameworks")
         execute("javac", "-proc:none", "-cp", f"{home}/*", "-d", home, sources / f"{main}.java")

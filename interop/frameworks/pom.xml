@@ -30,6 +30,19 @@
       </dependencies>
     </profile>
     <profile>
+      <id>spring-boot</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-jdbc</artifactId><version>3.5.16</version>
+          <exclusions>
+            <exclusion><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-logging</artifactId></exclusion>
+          </exclusions>
+        </dependency>
+        <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId><version>3.3.10</version></dependency>
+        <dependency><groupId>org.postgresql</groupId><artifactId>postgresql</artifactId><version>42.7.7</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>flink</id>
       <dependencies>
         <dependency><groupId>org.apache.flink</groupId><artifactId>flink-clients</artifactId><version>2.2.1</version></dependency>

@@ -256,9 +256,7 @@ impl ServiceCheck {
                     self.publish(run, Duration::ZERO, progress)?;
                 }
                 // Most programs have no dependency, so only those that evidently have one are told.
-                _ if matches!(fault, Fault::Dependency(_))
-                    && dependencies.is_empty()
-                    && observe.is_none() => {}
+                _ if fault.is_at_dependency() && dependencies.is_empty() && observe.is_none() => {}
                 (Some(reason), _) => self.report.skipped.entry(reason).or_default().push(fault.name()),
             }
         }

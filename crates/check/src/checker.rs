@@ -88,7 +88,12 @@ impl Checker {
 
     pub(super) fn setting(&self) -> Setting {
         let can_compare = self.setup.args.drive.is_some() || self.reference.lock().1.is_some();
-        Setting { has_fixed_address: self.setup.args.port.is_some(), has_sigterm: HAS_SIGTERM, can_compare }
+        Setting {
+            has_fixed_address: self.setup.args.port.is_some(),
+            has_sigterm: HAS_SIGTERM,
+            has_break_script: self.setup.args.break_script.is_some(),
+            can_compare,
+        }
     }
 
     /// Returns what the runs do not compare. That can grow during a check, because a further run without faults can revise the reference.

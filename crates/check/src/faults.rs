@@ -156,6 +156,7 @@ impl Run<'_> {
             Fault::Cluster(scenario) => return self.play_scenario(scenario, &mut run.next_round).await,
             Fault::StalledWrites => self.stall_writes().await?,
             Fault::StalledReads => self.stall_reads(&mut run.facts.held_topics).await?,
+            Fault::BrokenDependency => self.break_dependency().await?,
             Fault::SessionExpires => self.expire_session().await?,
             Fault::RefusedWrites | Fault::Crash(_) | Fault::Deploy | Fault::Dependency(_) => {
                 let missed_round = match fault {

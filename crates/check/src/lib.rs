@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod args;
+mod broken_dependency;
 mod check;
 mod checker;
 mod collector;

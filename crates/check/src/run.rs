@@ -135,7 +135,7 @@ pub(super) struct Run<'a> {
     criteria: Criteria<'a>,
     pub(super) proxies: &'a [Proxy],
     /// For the shell commands, which reach the dependencies directly.
-    environment: &'a Environment,
+    pub(super) environment: &'a Environment,
     progress: &'a Progress,
 }
 

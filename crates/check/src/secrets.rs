@@ -60,7 +60,7 @@ impl Secrets {
     pub(super) fn of(check: &ServiceOptions) -> Self {
         let (mut arguments, mut scripts) = (Vec::new(), vec![check.args.command.join(" ")]);
         for (name, value) in check.given.iter().cloned() {
-            let is_script = ["observe", "reset", "drive"].contains(&name.as_str());
+            let is_script = ["observe", "reset", "drive", "break", "repair"].contains(&name.as_str());
             if is_script { scripts.push(value) } else { arguments.push(value) }
         }
         if !check.args.is_shell_command {

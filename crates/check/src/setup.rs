@@ -43,7 +43,7 @@ const SECURED_PLACEHOLDERS: [&str; 4] =
 pub(super) enum Recipient<'a> {
     /// The program, which reaches its dependencies through these proxies.
     Program(&'a [Proxy]),
-    /// The commands of `--reset`, `--observe` and `--drive`. They reach the dependencies directly, and the brokers through a listener of
+    /// The shell commands, such as `--reset`. They reach the dependencies directly, and the brokers through a listener of
     /// their own, so that the check neither disturbs them nor takes their requests for the program's.
     Scripts,
 }
@@ -330,7 +330,7 @@ impl Setup {
     }
 
     /// A command that does not exist is a [`CheckUsageError`].
-    async fn run_script(
+    pub(super) async fn run_script(
         &self,
         option: &str,
         script: &str,
@@ -381,8 +381,8 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
 
 /// A placeholder without its option would reach the program as it is.
 fn validate_placeholders(args: &CheckArgs) -> anyhow::Result<()> {
-    let scripts = [&args.reset, &args.observe, &args.drive].into_iter().flatten();
-    for text in args.command.iter().chain(args.variables.iter().map(|(_, value)| value)).chain(scripts) {
+    for text in args.command.iter().chain(args.variables.iter().map(|(_, value)| value)).chain(args.scripts())
+    {
         if !args.secured
             && let Some(placeholder) =
                 SECURED_PLACEHOLDERS.iter().find(|placeholder| text.contains(**placeholder))
@@ -411,6 +411,10 @@ fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> 
             ensure!(args.schema_registry.is_some(), "{option} needs --schema-registry");
         }
     }
+    ensure!(
+        args.break_script.is_some() == args.repair_script.is_some(),
+        "--break and --repair need each other"
+    );
     ensure!(args.rate.is_none() || !args.feeds.is_empty(), "--rate needs --feed");
     ensure!(args.container_host.is_none() || args.container.is_some(), "--container-host needs --container");
     ensure!(
@@ -431,8 +435,8 @@ fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> 
         );
         let names_its_run = |script: &String| names.iter().any(|name| script.contains(name));
         ensure!(
-            [&args.reset, &args.observe, &args.drive].into_iter().flatten().all(names_its_run),
-            "runs cannot share a database or an address: remove --jobs, or use {{dir}} or {{scenario}} in --reset, --observe and --drive"
+            args.scripts().all(names_its_run),
+            "runs cannot share a database or an address: remove --jobs, or use {{dir}} or {{scenario}} in each shell command, such as --reset"
         );
     }
     if let Some(dir) = &args.logs {

@@ -207,6 +207,7 @@ impl fmt::Display for Advice {
             Self::DropsAtRevocation => f.write_str("The program probably commits or drops unfinished work when its partitions are revoked. In the revocation callback, commit only the work that is finished."),
             Self::NoRewindAfterAbort => f.write_str("The program probably goes on reading after it has aborted a transaction. Seek back to the committed offsets, or exit."),
             Self::IgnoresDependencyError => f.write_str("The program probably goes on with the next record after an error of its dependency or an error status in its response, at once, after a few retries or at a shutdown, or it keeps the failed record only in memory. Retry until it succeeds, write a dead letter, or exit."),
+            Self::SkipsAfterRetries => f.write_str("The program probably skips a record whose work fails, at once or when its retries are exhausted. The default error handler of Spring Kafka does so after ten attempts. Retry with a backoff until it succeeds, write a dead letter, or exit."),
             Self::NeverReconnects => f.write_str("The dependency was back, and the process was alive. It probably retries on a dead connection, or an error has ended the thread that does its work. Reconnect after an error, or exit. If it waits for a lease or a backoff, make --timeout longer than that."),
             Self::RetryNotIdempotent => f.write_str("No record was redelivered, so the program or its library has probably repeated a request that had already succeeded. Give all attempts the same idempotency key, or use a unique key."),
             Self::IgnoresFailedWrite => f.write_str("The program probably goes on after a failed write. Check the result of each write to each topic, and retry or exit if one fails."),
@@ -268,6 +269,9 @@ impl fmt::Display for FaultKind {
             Self::Rebalance => "rebalances",
             Self::BrokerFailure => "broker failures",
             Self::DependencyConnection => "broken connections to a dependency (--dependency)",
+            Self::DependencyError => {
+                "a dependency that fails the same work many times (--break and --repair)"
+            }
         })
     }
 }

@@ -102,6 +102,16 @@ def skips_after_three_retries():
     handle_each(lambda order: retry(lambda: db.execute(INSERT, order), attempts=4))
 
 
+def skips_after_ten_failed_statements():
+    """Waits for a connection for as long as it takes, as a pool does, but gives a statement only ten attempts."""
+    db = Database()
+
+    def insert(order):
+        retry(lambda: db.execute(INSERT, order), psycopg2.OperationalError)
+
+    handle_each(lambda order: retry(lambda: insert(order), attempts=10))
+
+
 def parks_after_three_retries():
     db, letters = Database(), Writer()
 

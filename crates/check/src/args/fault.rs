@@ -12,6 +12,8 @@ pub(crate) enum Fault {
     StalledReads,
     SessionExpires,
     Dependency(DependencyFault),
+    /// The commands of `--break` and `--repair` make a dependency fail the work, although it accepts connections.
+    BrokenDependency,
     /// A scenario of the cluster.
     Cluster(Scenario),
 }
@@ -38,8 +40,9 @@ pub(crate) enum DependencyFault {
 
 impl Fault {
     /// `interop/check/run.py quick` shows what each fault finds in the collection, and how long it takes.
-    const QUICK: [Self; 10] = [
+    const QUICK: [Self; 11] = [
         Self::Dependency(DependencyFault::Outage),
+        Self::BrokenDependency,
         Self::Crash(CrashPoint::AfterCommit),
         Self::Crash(CrashPoint::BeforeCommit),
         Self::Crash(CrashPoint::BeforeWrite),
@@ -78,6 +81,11 @@ impl Fault {
     /// Whether `--quick` plays this fault.
     pub(crate) fn is_quick(self) -> bool {
         Self::QUICK.contains(&self)
+    }
+
+    /// Whether this fault disturbs a database or an API of the program.
+    pub(crate) fn is_at_dependency(self) -> bool {
+        matches!(self, Self::Dependency(_) | Self::BrokenDependency)
     }
 
     /// Whether a program may answer this fault by stopping its work until it is restarted.
@@ -155,6 +163,10 @@ impl Fault {
             Self::Dependency(DependencyFault::Outage) => (
                 "dependency-down",
                 "a dependency resets and refuses all connections while input arrives: for 2 s from each step, and once for up to 32 s; an HTTP API also answers with the status 503 for 2 s",
+            ),
+            Self::BrokenDependency => (
+                "dependency-fails",
+                "the command of --break makes a dependency fail while input arrives, and that of --repair follows after up to 32 s",
             ),
             Self::Cluster(scenario) => (scenario.name(), scenario.description()),
         }

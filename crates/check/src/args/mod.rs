@@ -46,6 +46,12 @@ pub struct CheckArgs {
     /// A shell command that deletes the program's state outside of Kafka. It runs before each run
     #[arg(long, value_name = "COMMAND")]
     pub(crate) reset: Option<String>,
+    /// A shell command that makes the program's work at a dependency fail while connections still succeed, as a read-only database does
+    #[arg(long = "break", value_name = "COMMAND")]
+    pub(crate) break_script: Option<String>,
+    /// A shell command that undoes --break. It also runs if the check is interrupted, and must be safe to run twice
+    #[arg(long = "repair", value_name = "COMMAND")]
+    pub(crate) repair_script: Option<String>,
     /// A database or an API of the program, which the check then breaks too. The program must connect to {NAME}, or to {NAME.host} and
     /// {NAME.port}, which is a proxy. In the shell commands, these placeholders are the real address. May be repeated
     #[arg(long = "dependency", value_name = "NAME=HOST:PORT")]
@@ -139,6 +145,15 @@ pub struct CheckArgs {
     /// Where the program and the shell commands run; `None` for the current directory.
     #[arg(skip)]
     pub working_dir: Option<PathBuf>,
+}
+
+impl CheckArgs {
+    /// Returns the shell commands of all options.
+    pub(crate) fn scripts(&self) -> impl Iterator<Item = &String> {
+        [&self.reset, &self.observe, &self.drive, &self.break_script, &self.repair_script]
+            .into_iter()
+            .flatten()
+    }
 }
 
 /// What the lines of an input file are.

@@ -71,6 +71,17 @@ impl ExitGuard {
         Self::spawn(shell)
     }
 
+    /// Runs a command, with its variables and in its directory.
+    pub(crate) fn for_command(command: &Command) -> Self {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", r#"read _; exec "$0" "$@""#]).arg(command.get_program()).args(command.get_args());
+        shell.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        if let Some(dir) = command.get_current_dir() {
+            shell.current_dir(dir);
+        }
+        Self::spawn(shell)
+    }
+
     fn spawn(mut shell: Command) -> Self {
         // A signal for the group of this process must not reach it.
         shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);

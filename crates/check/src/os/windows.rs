@@ -40,12 +40,16 @@ pub(crate) fn set_mode(_path: &Path, _mode: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Has no effect here: if this process is killed, its children and its containers go on.
+/// Has no effect here: if this process is killed, its children and its containers go on, and no command runs.
 #[derive(Debug)]
 pub(crate) struct ExitGuard;
 
 impl ExitGuard {
     pub(crate) fn for_process_group(_child: &Child) -> Self {
+        Self
+    }
+
+    pub(crate) fn for_command(_command: &Command) -> Self {
         Self
     }
 

@@ -240,6 +240,7 @@ pub(crate) enum Advice {
     NoRewindAfterAbort,
     IgnoresFailedWrite,
     IgnoresDependencyError,
+    SkipsAfterRetries,
     NeverReconnects,
     RetryNotIdempotent,
     CommitsTooEarly,

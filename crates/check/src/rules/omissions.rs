@@ -58,6 +58,7 @@ pub(crate) enum FaultKind {
     Rebalance,
     BrokerFailure,
     DependencyConnection,
+    DependencyError,
 }
 
 impl FaultKind {
@@ -70,6 +71,7 @@ impl FaultKind {
             Fault::SessionExpires | Fault::Cluster(Scenario::Rebalance) => Self::Rebalance,
             Fault::Cluster(_) => Self::BrokerFailure,
             Fault::Dependency(_) => Self::DependencyConnection,
+            Fault::BrokenDependency => Self::DependencyError,
         }
     }
 

@@ -167,6 +167,7 @@ pub(crate) struct Profile {
 pub(crate) struct Setting {
     pub(crate) has_fixed_address: bool,
     pub(crate) has_sigterm: bool,
+    pub(crate) has_break_script: bool,
     /// False if only the findings of the brokers can be judged.
     pub(crate) can_compare: bool,
 }
@@ -184,6 +185,9 @@ impl Profile {
             _ if !setting.can_compare && !matches!(fault, Cluster(_)) => "there is no result to compare",
             Fault::Dependency(_) if self.steps.steps.is_empty() => {
                 "no --dependency names the program's database"
+            }
+            Fault::BrokenDependency if !setting.has_break_script => {
+                "no --break and --repair make its work at a dependency fail"
             }
             Crash(AfterCommit | BeforeCommit) if !usage.commits => {
                 "the program commits no offsets outside of transactions"
@@ -249,7 +253,7 @@ impl Profile {
                 let starts = if fault == DependencyFault::Crash { rounds } else { 0 };
                 (1 + starts, 2 * rounds, 2 * u64::from(rounds) + LONG_HOLD.as_secs() * outages)
             }
-            Fault::StalledWrites => (1, 2, LONG_HOLD.as_secs()),
+            Fault::StalledWrites | Fault::BrokenDependency => (1, 2, LONG_HOLD.as_secs()),
             // Most programs read only one topic, so nothing is held.
             Fault::StalledReads => (2, 3, 1),
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),

@@ -289,6 +289,7 @@ fn check_17_bad_command_line_says_what_is_wrong() {
         ("check --scenario meteor -- true", 2, "dead-host"),
         ("check --feed t=missing -- true", 2, "cannot read missing"),
         ("check --compare a=b -- true", 2, "TOPIC=latest"),
+        ("check --break true -- true", 2, "--break and --repair need each other"),
         ("check --id-field id -- true", 2, "--feed"),
         ("check -j 2 --observe true -- true", 2, "cannot share a database"),
         ("check --dependency db=h:1 -- true", 2, "cannot find the proxy for db"),
@@ -349,4 +350,33 @@ fn check_18_kill_of_the_check_ends_the_whole_process_group() {
     assert_eq!(lines.next().unwrap().unwrap(), "line");
     running.signal(Signal::KILL);
     assert!(lines.next().is_none(), "the pipe ends when the shell and its children have ended");
+}
+
+#[test]
+fn check_49_dependency_is_repaired_after_an_interrupt_and_after_a_kill() {
+    for signal in [Signal::INT, Signal::KILL] {
+        let sandbox = Sandbox::new();
+        sandbox.run_script("mkfifo broken repaired", &[]).ok();
+        let read = |pipe| std::fs::read_to_string(sandbox.data().with_file_name(pipe)).unwrap();
+
+        let program = "case {scenario} in reference*) seq 10 | \"$0\" -b {bootstrap} produce -t t;; *) sleep 600;; esac";
+        let scripts = [
+            "--break",
+            "echo > broken",
+            "--repair",
+            "echo {scenario} > repaired",
+            "--",
+            "sh",
+            "-c",
+            program,
+            MILENA,
+        ];
+        let running =
+            sandbox.start(&[&words("check --topic t:1 --scenario dependency-fails")[..], &scripts].concat());
+
+        read("broken");
+        running.signal(signal);
+        assert_eq!(read("repaired"), "dependency-fails\n");
+        running.finish();
+    }
 }

@@ -145,6 +145,7 @@ fn check_28_advice_on_a_loss_follows_from_its_story() {
         (CRASH, "kc", None),
         (Fault::Deploy, "dck", Some(Advice::DropsAtShutdown)),
         (Fault::Deploy, "kdc", None),
+        (Fault::BrokenDependency, "dfc", Some(Advice::SkipsAfterRetries)),
         (Fault::RefusedWrites, "dfck", Some(Advice::IgnoresFailedWrite)),
         (Fault::RefusedWrites, "dcfx", Some(Advice::CommitsTooEarly)),
     ] {

@@ -224,7 +224,7 @@ proptest! {
         let usage = Usage { has_group, commits, has_transactions, awaits_acknowledgements: writes, written_topics, ..Usage::default() };
         let steps = StepProfile { steps: vec![2; has_dependency.into()], ..StepProfile::default() };
         let profile = Profile { usage, steps, commit_interval: Duration::from_secs(seconds), ..Profile::default() };
-        let setting = Setting { has_fixed_address: false, has_sigterm: true, can_compare: true };
+        let setting = Setting { has_fixed_address: false, has_sigterm: true, has_break_script: has_dependency, can_compare: true };
         for fault in Fault::all() {
             let applies = match fault.name() {
                 name if name.contains("dependency") => has_dependency,

@@ -105,6 +105,7 @@ fn mishandling_of(fault: Fault, run: &RunFacts) -> Option<Advice> {
     match fault {
         Fault::Deploy => Some(Advice::DropsAtShutdown),
         OUTAGE => Some(Advice::IgnoresDependencyError),
+        Fault::BrokenDependency => Some(Advice::SkipsAfterRetries),
         Fault::Cluster(Rebalance) if commits => Some(Advice::DropsAtRevocation),
         _ if !makes_writes_fail || run.usage.written_topics.is_empty() => None,
         _ if run.usage.has_transactions => commits.then_some(Advice::NoRewindAfterAbort),

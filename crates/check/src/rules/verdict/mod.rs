@@ -145,7 +145,7 @@ fn doubt_after_dependency_fault(run: &RunFacts, difference: &Difference) -> Opti
         Source::Topic(..) => part.unexpected.total() > part.missing.total(),
         _ => part.unexpected.total() + part.duplicates.total() > part.missing.total(),
     };
-    if !matches!(run.fault, Some(Fault::Dependency(_))) || difference.sources.iter().any(has_too_much) {
+    if !run.fault.is_some_and(Fault::is_at_dependency) || difference.sources.iter().any(has_too_much) {
         return None;
     }
     if !run.last.is_fetched || (is_incomplete && is_missing_uncommitted(run, difference)) {
@@ -332,7 +332,7 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
                 && run.usage.has_transactions
             {
                 judgement.advice.push(Advice::LibrdkafkaHang(fault.name()));
-            } else if matches!(run.fault, Some(Fault::Dependency(_))) {
+            } else if run.fault.is_some_and(Fault::is_at_dependency) {
                 judgement.advice.push(Advice::NeverReconnects);
             }
             (Failed, Fact::Hung { missing: missing.unwrap_or(0) })

@@ -1,0 +1,131 @@
+//! Plays `dependency-fails`, in which the user's commands break and repair a dependency.
+//!
+//! The proxy can only break connections, and a connection pool may hide that by waiting until they work again. The program's error handler
+//! then never sees an error. A database that is read-only fails each attempt at once, so the handler soon runs out of retries.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::feed::Feed;
+use super::process::{ChildProcess, Environment, Output, wait_until};
+use super::rules::plan::LONG_HOLD;
+use super::run::Run;
+use super::setup::Setup;
+use super::supervisor::Phase;
+use crate::error::usage_error;
+use crate::os::ExitGuard;
+
+/// The dependency stays broken for at least this long, so that a program that exits also meets the error after its restart.
+const MIN_BROKEN_TIME: Duration = Duration::from_secs(3);
+/// One in so many lines of the input arrives at once when the dependency has been broken.
+const BURST_DIVISOR: usize = 10;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl Run<'_> {
+    /// Breaks the dependency under load. If later lines can overwrite a loss, it does so again for the last lines of the input.
+    ///
+    /// Returns whether the program had work each time.
+    pub(super) async fn break_dependency(&self) -> anyhow::Result<bool> {
+        let total = self.input.feed().map_or(0, Feed::total);
+        let mut is_played = self.break_until_line(total - self.tail_lines()).await?;
+
+        if is_played && self.tail_lines() > 0 {
+            self.advance_to_tail().await?;
+            is_played = self.break_until_line(total).await?;
+        }
+        Ok(is_played)
+    }
+
+    /// Plays one round, whose burst comes from the lines before `end`.
+    async fn break_until_line(&self, end: usize) -> anyhow::Result<bool> {
+        let (Some(break_script), Some(repair_script)) =
+            (&self.setup.args.break_script, &self.setup.args.repair_script)
+        else {
+            return Ok(false);
+        };
+        let _entry = self.supervisor.record_fault("the dependency is broken by --break");
+
+        // A command that fails or is interrupted may have done a part of its work, so the repair is due from now on.
+        let repair = PendingRepair::new(self.setup, self.environment, repair_script);
+        let is_played = match self.setup.run_script("--break", break_script, self.environment).await {
+            Ok(_) => Ok(self.give_work_while_broken(end).await),
+            Err(error) => Err(error),
+        };
+        repair.run().await?;
+        is_played
+    }
+
+    async fn give_work_while_broken(&self, end: usize) -> bool {
+        let is_finished = || self.supervisor.status().phase == Phase::Finished;
+        let exits = self.supervisor.status().exits;
+        let has_work = match self.input.feed() {
+            Some(feed) => {
+                feed.release_lines(feed.total().div_ceil(BURST_DIVISOR).max(self.tail_lines()), end)
+            }
+            None => !is_finished(),
+        };
+
+        if has_work {
+            sleep(MIN_BROKEN_TIME).await;
+            // A program that exits has given its answer.
+            wait_until(LONG_HOLD - MIN_BROKEN_TIME, || {
+                self.supervisor.status().exits > exits || is_finished()
+            })
+            .await;
+        }
+        has_work
+    }
+}
+
+/// The duty to run `--repair`. If the run is cancelled, for example by Ctrl-C, dropping this runs the command, and blocks until it ends.
+struct PendingRepair<'a> {
+    setup: &'a Setup,
+    environment: &'a Environment,
+    script: &'a str,
+    is_due: bool,
+    /// Repairs if the check itself is killed.
+    _guard: ExitGuard,
+}
+
+impl<'a> PendingRepair<'a> {
+    fn new(setup: &'a Setup, environment: &'a Environment, script: &'a str) -> Self {
+        let _guard = ExitGuard::for_command(&environment.shell(script));
+        Self { setup, environment, script, is_due: true, _guard }
+    }
+
+    /// A failure ends the whole check, because each later run would blame the program for a dependency that is still broken.
+    async fn run(mut self) -> anyhow::Result<()> {
+        let repaired = self.setup.run_script("--repair", self.script, self.environment).await;
+        self.is_due = false;
+        match repaired {
+            Ok(_) => Ok(()),
+            Err(error) => Err(usage_error(format!(
+                "the dependency may still be broken: {}",
+                self.setup.printer.describe(&error)
+            ))),
+        }
+    }
+
+    /// Returns whether the command has succeeded.
+    fn run_blocking(&self) -> bool {
+        let output = Output::tail_only(None);
+        let Ok(mut child) = ChildProcess::spawn(self.environment.shell(self.script), &output, &output) else {
+            return false;
+        };
+
+        let started_at = Instant::now();
+        while !child.has_ended() && started_at.elapsed() < self.setup.args.timeout {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        child.exit_status().is_some_and(|status| status.success())
+    }
+}
+
+impl Drop for PendingRepair<'_> {
+    fn drop(&mut self) {
+        if self.is_due && !self.run_blocking() {
+            self.setup.printer.say("the dependency may still be broken: --repair failed, so run it by hand");
+        }
+    }
+}
