@@ -128,7 +128,8 @@ def spring(handler, fault=""):
 def framework(library, *arguments):
     name = f"{library}-changed" if "changed" in arguments else library
     # Most of these services send one request for each record, and some libraries do not create topics.
-    return Service(name, [*FEED, "--topic", "invoices"], library, list(arguments), orders=300)
+    # `records-expire` would only show the library's default for auto.offset.reset.
+    return Service(name, [*FEED, "--topic", "invoices", "--skip", "records-expire"], library, list(arguments), orders=300)
 
 
 COLLECTION = [
@@ -187,6 +188,7 @@ COLLECTION = [
     sound("writes-dead-letters", [*FEED, "--dead-letter-topic", "dead-letters"]),
     dataclasses.replace(sound("writes-dead-letters", KEYED_DEAD_LETTERS), name="writes-keyed-dead-letters"),
     sound("writes-changelog"),
+    sound("stops-at-expired-offsets"),
     sound("buffers"),
     sound("gateway", DRIVE),
     sound("sends-digests", ID_FIELD),
@@ -217,6 +219,7 @@ COLLECTION = [
     faulty("keeps-one-dead-letter-per-key", "refused-writes", KEYED_DEAD_LETTERS),
     faulty("checks-only-the-last-write", "refused-writes"),
     faulty("commits-queue-at-revocation", "rebalance", OBSERVE),
+    faulty("resets-to-latest", "records-expire"),
     faulty("no-retries", "outage"),
     faulty("exceeds-poll-interval", "reference"),
     faulty("commits-after-transaction", "crash-after-transaction", EXACTLY_ONCE),

@@ -92,6 +92,8 @@ impl Checker {
             has_fixed_address: self.setup.args.port.is_some(),
             has_sigterm: HAS_SIGTERM,
             has_break_script: self.setup.args.break_script.is_some(),
+            has_feed: !self.setup.args.feeds.is_empty(),
+            is_input_compacted: self.setup.is_input_compacted(),
             can_compare,
         }
     }

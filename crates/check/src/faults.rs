@@ -83,8 +83,9 @@ impl Program for Run<'_> {
 impl Run<'_> {
     /// Feeds the program slowly until `work` is done, and then releases the rest of the input.
     pub(super) async fn with_metered_input<T>(&self, work: impl Future<Output = T>) -> T {
-        // The faults at the dependencies feed single lines to an idle program.
-        let is_metered = !matches!(self.plan.kind, RunKind::Fault(Fault::Dependency(_)));
+        // The faults at the dependencies feed single lines to an idle program, and records may expire only when it has committed all of them.
+        let is_metered =
+            !matches!(self.plan.kind, RunKind::Fault(Fault::Dependency(_) | Fault::RecordsExpire));
         let metering = async {
             loop {
                 sleep(FEED_INTERVAL).await;
@@ -157,6 +158,11 @@ impl Run<'_> {
             Fault::StalledWrites => self.stall_writes().await?,
             Fault::StalledReads => self.stall_reads(&mut run.facts.held_topics).await?,
             Fault::BrokenDependency => self.break_dependency().await?,
+            Fault::RecordsExpire => {
+                run.facts.log_starts = self.expire_records().await?;
+                let reason = "the program did not commit its first lines, so none of them could expire";
+                return Ok(run.facts.log_starts.is_empty().then(|| reason.to_owned()));
+            }
             Fault::SessionExpires => self.expire_session().await?,
             Fault::RefusedWrites | Fault::Crash(_) | Fault::Deploy | Fault::Dependency(_) => {
                 let missed_round = match fault {

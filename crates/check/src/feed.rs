@@ -191,6 +191,12 @@ impl PartitionFeed {
         self.records.is_empty()
     }
 
+    /// Whether it has further lines, and has written all that are released.
+    pub(super) fn is_waiting_for_release(&self) -> bool {
+        let next = self.records.get(self.written.load(Ordering::Acquire));
+        next.is_some_and(|(position, _)| *position >= *self.released.borrow())
+    }
+
     fn release_before(&self, position: usize) {
         self.released.send_modify(|released| *released = position.max(*released));
     }

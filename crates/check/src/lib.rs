@@ -28,6 +28,7 @@ mod printer;
 mod process;
 mod progress;
 mod proxy;
+mod records_expire;
 mod report;
 mod rules;
 mod run;

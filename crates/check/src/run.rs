@@ -21,6 +21,7 @@ use super::progress::{Notice, Progress};
 use super::proxy::{Proxy, wait_for_failure};
 use super::rules::completion::{Commits, Completion, Ending, Patience, Sample};
 use super::rules::difference::Difference;
+use super::rules::expiry::ExpiryResponse;
 use super::rules::judgement::Fact;
 use super::rules::plan::{Profile, SlowInput, Tail, Usage, fault_targets};
 use super::rules::reference::Reference;
@@ -337,6 +338,7 @@ impl Run<'_> {
         let patience = if has_proven_loss { Patience::UntilDone } else { self.plan.patience };
         let first_patience = match fault {
             _ if fault.allows_stopping() => Patience::UntilQuiet,
+            Fault::RecordsExpire if !self.has_valid_positions(&run.facts.log_starts) => Patience::UntilQuiet,
             _ if self.plan.profile.flushes_at_shutdown && !matches!(fault, Fault::Cluster(_)) => {
                 Patience::UntilDone
             }
@@ -344,6 +346,13 @@ impl Run<'_> {
         };
         self.wait_for_result(first_patience, collector, run).await?;
         self.stop_and_compare(collector, run).await?;
+
+        // A restart would only stop at the same offsets.
+        if !run.facts.log_starts.is_empty()
+            && ExpiryResponse::of(&run.facts.log_starts, &self.history(run)) == Some(ExpiryResponse::Stopped)
+        {
+            return Ok(());
+        }
 
         // Only a restart shows whether what is missing is lost, or whether the program has merely stopped working.
         let RunFacts { ending, last, .. } = run.facts;

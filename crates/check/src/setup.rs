@@ -275,6 +275,14 @@ impl Setup {
         Ok(environment)
     }
 
+    /// Whether the topics that the check creates have `compact` in their cleanup.policy.
+    pub(super) fn is_input_compacted(&self) -> bool {
+        let ClusterSettings { brokers, topics } = &self.settings;
+        let of_topic = topics.iter().rfind(|(key, _)| key == "cleanup.policy");
+        let of_broker = brokers.iter().rfind(|(key, _)| key == "log.cleanup.policy");
+        of_topic.or(of_broker).is_some_and(|(_, policy)| policy.contains("compact"))
+    }
+
     pub(super) fn selection(&self) -> Selection<'_> {
         Selection { named: &self.args.scenarios, skipped: &self.args.skipped, is_quick: self.args.quick }
     }

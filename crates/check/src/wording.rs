@@ -74,6 +74,7 @@ impl Fact {
             Self::ExitedAgain
             | Self::RestartDidNotComplete
             | Self::CompletedAfterRestart
+            | Self::StoppedAtExpiredOffsets
             | Self::HungInFirstRun
             | Self::SlowStart(_)
             | Self::Exited { .. }
@@ -146,6 +147,8 @@ impl fmt::Display for Fact {
             Self::NoSingleHarmfulRound => f.write_str("Runs with fewer rounds did not find a single step at which the damage happens."),
             Self::MayWaitForLease => f.write_str("However, its input is not committed, so it may only be waiting for a lock or a lease of its own. If that expires, make --timeout longer than it lasts."),
             Self::MayBeAlteredByDeadLetters(topic) => write!(f, "However, the program has written to {topic}. If those are dead letters, the result may differ only because it lacks their records."),
+            Self::StoppedAtExpiredOffsets => f.write_str("The program stopped at its expired offsets, and committed nothing beyond them. That loses no surviving record, but an operator has to reset its offsets."),
+            Self::MayNeedExpiredRecords => f.write_str("However, the program has read the surviving records. Its result may differ because it also needs those that it had committed before they expired, for example to rebuild its state."),
             Self::NotApplicable(reason) => write!(f, "The fault does not apply: {reason}."),
             Self::NotPlayed(reason) => write!(f, "The fault could not be played to its end: {reason}."),
             Self::MissingEvidence(gap) => write!(f, "Evidence is missing: {gap}."),
@@ -208,6 +211,7 @@ impl fmt::Display for Advice {
             Self::NoRewindAfterAbort => f.write_str("The program probably goes on reading after it has aborted a transaction. Seek back to the committed offsets, or exit."),
             Self::IgnoresDependencyError => f.write_str("The program probably goes on with the next record after an error of its dependency or an error status in its response, at once, after a few retries or at a shutdown, or it keeps the failed record only in memory. Retry until it succeeds, write a dead letter, or exit."),
             Self::SkipsAfterRetries => f.write_str("The program probably skips a record whose work fails, at once or when its retries are exhausted. The default error handler of Spring Kafka does so after ten attempts. Retry with a backoff until it succeeds, write a dead letter, or exit."),
+            Self::ResetsToLatest => f.write_str("When its committed offsets had expired, the program jumped over records that were still there. Set auto.offset.reset=earliest, because most clients default to latest. If latest is intended, add --skip records-expire."),
             Self::NeverReconnects => f.write_str("The dependency was back, and the process was alive. It probably retries on a dead connection, or an error has ended the thread that does its work. Reconnect after an error, or exit. If it waits for a lease or a backoff, make --timeout longer than that."),
             Self::RetryNotIdempotent => f.write_str("No record was redelivered, so the program or its library has probably repeated a request that had already succeeded. Give all attempts the same idempotency key, or use a unique key."),
             Self::IgnoresFailedWrite => f.write_str("The program probably goes on after a failed write. Check the result of each write to each topic, and retry or exit if one fails."),
@@ -267,6 +271,7 @@ impl fmt::Display for FaultKind {
             Self::FailingWrites => "failing writes to Kafka",
             Self::SlowReads => "slow reads",
             Self::Rebalance => "rebalances",
+            Self::Retention => "retention that overtakes the program",
             Self::BrokerFailure => "broker failures",
             Self::DependencyConnection => "broken connections to a dependency (--dependency)",
             Self::DependencyError => {

@@ -435,4 +435,8 @@ def commits_last_offset():
         commit(consumer, offsets=[TopicPartition("orders", *entry) for entry in offsets.items()])
 
 
+def resets_to_latest():
+    transform(consumer_settings={"auto.offset.reset": "latest"})
+
+
 main(globals())

@@ -205,4 +205,18 @@ def writes_changelog():
     copy_with_history(commits_before_history=False)
 
 
+def stops_at_expired_offsets():
+    """Starts a new group at the beginning, but leaves the decision about an invalid offset to an operator."""
+
+    def on_assign(consumer, partitions):
+        committed = consumer.committed(partitions)
+        consumer.assign([TopicPartition(entry.topic, entry.partition, max(entry.offset, 0)) for entry in committed])
+
+    consumer, writer = subscribe({"auto.offset.reset": "error"}, on_assign=on_assign), Writer()
+    for batch in batches(consumer):
+        writer.copy(batch)
+        writer.flush()
+        commit(consumer)
+
+
 main(globals())

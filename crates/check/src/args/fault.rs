@@ -11,6 +11,7 @@ pub(crate) enum Fault {
     StalledWrites,
     StalledReads,
     SessionExpires,
+    RecordsExpire,
     Dependency(DependencyFault),
     /// The commands of `--break` and `--repair` make a dependency fail the work, although it accepts connections.
     BrokenDependency,
@@ -66,6 +67,7 @@ impl Fault {
             Self::StalledWrites,
             Self::StalledReads,
             Self::SessionExpires,
+            Self::RecordsExpire,
         ];
         let scenarios = Scenario::ALL.into_iter().filter(|scenario| *scenario != Scenario::ClientCrashes);
         let slow_scenarios = scenarios.map(Self::Cluster).filter(|fault| !fault.is_quick());
@@ -151,6 +153,10 @@ impl Fault {
             Self::SessionExpires => (
                 "session-expires",
                 "the group removes the running program, as after a long pause, and refuses its commit",
+            ),
+            Self::RecordsExpire => (
+                "records-expire",
+                "while the program is down, retention deletes records beyond its committed offsets, and more input arrives; the deleted records are not from the input",
             ),
             Self::Dependency(DependencyFault::Crash) => (
                 "crash-at-dependency",

@@ -195,6 +195,10 @@ pub(crate) enum Fact {
     /// With the topic of the dead letters.
     MayBeAlteredByDeadLetters(String),
 
+    // Retention.
+    StoppedAtExpiredOffsets,
+    MayNeedExpiredRecords,
+
     // What was played, and what keeps a run from proving anything.
     HeldFetches(BTreeSet<String>),
     OnlyRestarted,
@@ -242,6 +246,7 @@ pub(crate) enum Advice {
     IgnoresDependencyError,
     SkipsAfterRetries,
     NeverReconnects,
+    ResetsToLatest,
     RetryNotIdempotent,
     CommitsTooEarly,
     StoresPositionTooEarly,

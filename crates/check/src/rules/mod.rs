@@ -8,6 +8,7 @@ mod alteration;
 pub(super) mod completion;
 mod dead_letters;
 pub(super) mod difference;
+pub(super) mod expiry;
 mod generated;
 pub(super) mod ids;
 pub(super) mod items;

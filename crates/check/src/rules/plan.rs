@@ -168,6 +168,8 @@ pub(crate) struct Setting {
     pub(crate) has_fixed_address: bool,
     pub(crate) has_sigterm: bool,
     pub(crate) has_break_script: bool,
+    pub(crate) has_feed: bool,
+    pub(crate) is_input_compacted: bool,
     /// False if only the findings of the brokers can be judged.
     pub(crate) can_compare: bool,
 }
@@ -217,6 +219,10 @@ impl Profile {
             Cluster(Scenario::DeadBootstrapHost) if setting.has_fixed_address => {
                 "with --port, the program knows only one address"
             }
+            Fault::RecordsExpire if !setting.has_feed || !self.commits_reach_end => {
+                "the program does not commit the end of a fed input"
+            }
+            Fault::RecordsExpire if setting.is_input_compacted => "the input is compacted",
             Deploy if !setting.has_sigterm => "this system has no SIGTERM",
             _ => return None,
         })
@@ -256,6 +262,7 @@ impl Profile {
             Fault::StalledWrites | Fault::BrokenDependency => (1, 2, LONG_HOLD.as_secs()),
             // Most programs read only one topic, so nothing is held.
             Fault::StalledReads => (2, 3, 1),
+            Fault::RecordsExpire => (2, 3, 1),
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),
             Fault::Cluster(_) | Fault::SessionExpires => (1, 2, 5),
         };

@@ -167,6 +167,40 @@ fn check_28_advice_on_totals_follows_from_their_direction() {
 }
 
 proptest! {
+    /// The orders before `SURVIVOR` were committed, and have expired. The program stops, or goes on at `resumed_at` and commits everything.
+    #[test]
+    fn check_50_expiry_fails_exactly_if_a_surviving_record_is_committed_without_its_result(
+        resumed_at in prop_oneof![Just(None), Just(Some(3)), (4..=ORDERS).prop_map(Some)],
+        lost in prop::option::of(0..ORDERS),
+    ) {
+        const SURVIVOR: usize = 3;
+        let mut run = run(Fault::RecordsExpire, "");
+        let partition = ("orders".to_owned(), 0);
+        let reads = run.history.reads.get_mut(&partition).unwrap();
+        reads.deliveries.push((1_000, 0..SURVIVOR as i64));
+        reads.commits.push((2_000, SURVIVOR as i64));
+        if let Some(offset) = resumed_at {
+            reads.deliveries.push((3_000, offset as i64..ORDERS as i64));
+            reads.commits.push((4_000, ORDERS as i64));
+        }
+        run.log_starts = vec![InputPlace { partition, offset: SURVIVOR as i64 }];
+
+        let invoices = |has_result: &dyn Fn(usize) -> bool| {
+            result(&(0..ORDERS).filter(|order| has_result(*order)).map(|order| format!(r#"k={{"id":{order}}} "#)).collect::<String>())
+        };
+        let is_read = |order| order < SURVIVOR || resumed_at.is_some_and(|offset| order >= offset);
+        let judgement = judge_results(&run, &invoices(&|_| true), &invoices(&|order| is_read(order) && Some(order) != lost));
+
+        let expected = match (resumed_at, lost) {
+            (None, _) | (Some(SURVIVOR), None) => Passed,
+            (Some(SURVIVOR), Some(..SURVIVOR)) => Undecided,
+            _ => Failed,
+        };
+        prop_assert_eq!(judgement.verdict, expected);
+        prop_assert_eq!(judgement.advice.contains(&Advice::ResetsToLatest), resumed_at > Some(SURVIVOR));
+        prop_assert_eq!(judgement.facts.contains(&Fact::StoppedAtExpiredOffsets), resumed_at.is_none());
+    }
+
     #[test]
     fn check_28_program_without_commits_gets_no_advice_on_commits(
         fault in prop::sample::select(Fault::all().collect::<Vec<_>>()),

@@ -217,17 +217,18 @@ proptest! {
 
     #[test]
     fn check_22_faults_and_waits_follow_from_the_reference(
-        [has_group, commits, has_transactions, writes, has_dependency]: [bool; 5],
+        [has_group, commits, has_transactions, writes, has_dependency, is_input_compacted]: [bool; 6],
         seconds in 0..120_u64,
     ) {
         let written_topics = writes.then(|| "out".to_owned()).into_iter().collect();
         let usage = Usage { has_group, commits, has_transactions, awaits_acknowledgements: writes, written_topics, ..Usage::default() };
         let steps = StepProfile { steps: vec![2; has_dependency.into()], ..StepProfile::default() };
-        let profile = Profile { usage, steps, commit_interval: Duration::from_secs(seconds), ..Profile::default() };
-        let setting = Setting { has_fixed_address: false, has_sigterm: true, has_break_script: has_dependency, can_compare: true };
+        let profile = Profile { usage, steps, commits_reach_end: commits, commit_interval: Duration::from_secs(seconds), ..Profile::default() };
+        let setting = Setting { has_fixed_address: false, has_sigterm: true, has_break_script: has_dependency, has_feed: true, is_input_compacted, can_compare: true };
         for fault in Fault::all() {
             let applies = match fault.name() {
                 name if name.contains("dependency") => has_dependency,
+                "records-expire" => commits && !is_input_compacted,
                 "rebalance" => has_group,
                 "session-expires" => has_group && (commits || has_transactions),
                 "coordinator-dies" => commits || has_transactions,

@@ -12,10 +12,11 @@ use self::advice::likely_cause;
 use super::completion::{Commits, Ending, Sample};
 use super::dead_letters::LetterCoverage;
 use super::difference::{Difference, SourceDifference};
+use super::expiry::ExpiryResponse;
 use super::items::Items;
 use super::judgement::{Advice, CheckVerdict, Fact, Judgement, Source};
 use super::plan::Usage;
-use super::story::{RunHistory, Story, clearest, records_by_stop};
+use super::story::{InputPlace, RunHistory, Story, clearest, records_by_stop};
 use crate::args::fault::Fault;
 
 /// What the user requires of the program.
@@ -57,6 +58,8 @@ pub(crate) struct RunFacts {
     pub(crate) not_played: Option<String>,
     /// The topics whose fetches `stalled-reads` has held.
     pub(crate) held_topics: BTreeSet<String>,
+    /// The first surviving record of each partition in which `records-expire` has deleted records.
+    pub(crate) log_starts: Vec<InputPlace>,
     pub(crate) ending: Ending,
     /// The state at the end of the run.
     pub(crate) last: Sample,
@@ -75,7 +78,8 @@ pub(crate) struct RunFacts {
 /// Adds what the brokers know. A loss that they have seen explains the difference better than our advice does.
 pub(crate) fn judge_findings(findings: &[Finding], guarantee: &Guarantee, judgement: &mut Judgement) {
     if findings.iter().any(|finding| guarantee.is_broken_by(finding) && finding.advice.is_some()) {
-        judgement.advice.clear();
+        // The brokers do not know how to skip a fault.
+        judgement.advice.retain(|advice| *advice == Advice::ResetsToLatest);
     }
     for finding in findings.iter().filter(|finding| finding.kind != FindingKind::NotTested) {
         let verdict =
@@ -95,9 +99,25 @@ pub(crate) fn judge_findings(findings: &[Finding], guarantee: &Guarantee, judgem
 /// Judges a run by the difference of its final result, and by the program's progress.
 pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarantee) -> Judgement {
     let mut judgement = Judgement::default();
+    let expiry = ExpiryResponse::of(&run.log_starts, &run.history);
+    if expiry == Some(ExpiryResponse::Stopped) {
+        judgement.add(CheckVerdict::Passed, Fact::StoppedAtExpiredOffsets);
+        return judgement;
+    }
+
     judge_difference(run, difference, guarantee, &mut judgement);
     let is_complete = guarantee.missing(difference) == 0;
     judge_progress(run, is_complete, &mut judgement);
+    if expiry == Some(ExpiryResponse::Skipped) {
+        judgement.advice = vec![Advice::ResetsToLatest];
+    } else if expiry.is_some()
+        && judgement.verdict == CheckVerdict::Failed
+        && !has_lost_survivor(run, difference)
+    {
+        judgement.facts.push(Fact::MayNeedExpiredRecords);
+        (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
+    }
+
     let has_run_out_of_time = match run.last.commits {
         Commits::AtEnd => is_complete && run.before_restart.is_some(),
         _ => run.before_restart.is_some() || !run.ending.is_early(),
@@ -130,6 +150,18 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         }
     }
     judgement
+}
+
+/// Whether the program has committed a record that has survived `records-expire`, and whose result is missing.
+///
+/// Any other damage proves nothing. A program may rebuild a table from the beginning of its input at each start, and that is gone now.
+fn has_lost_survivor(run: &RunFacts, difference: &Difference) -> bool {
+    let has_survived = |place: &InputPlace| {
+        run.log_starts.iter().any(|start| start.partition == place.partition && start.offset <= place.offset)
+    };
+    let origins = difference.sources.iter().flat_map(|part| &part.origins);
+    let mut stories = origins.filter_map(|(line, text)| run.history.story(*line, text));
+    stories.any(|story| story.is_committed && has_survived(&story.place))
 }
 
 /// Returns why a result that is wrong after a fault at a dependency may still be that of a sound program.
