@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::producer::Producer;
+use crate::Producer;
 
 /// A future of a [`World`].
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
