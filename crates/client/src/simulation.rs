@@ -14,8 +14,6 @@ use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::Producer;
-
 /// A future of a [`World`].
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -53,11 +51,6 @@ thread_local! {
 /// The world of the running [`Task`].
 pub(crate) fn current() -> Option<Arc<dyn World>> {
     WORLD.with_borrow(Clone::clone)
-}
-
-/// Returns the number of records that are queued or in flight, which shows the moment at which `send_and_wait` has queued its record.
-pub fn incomplete_records(producer: &Producer) -> usize {
-    producer.shared.accumulator().incomplete_records()
 }
 
 /// A future that belongs to the process of a [`World`].

@@ -323,6 +323,13 @@ impl Producer {
         self.meter().snapshot()
     }
 
+    /// Returns the number of records that are queued or in flight. It shows the simulation when `send_and_wait` has queued its record.
+    #[cfg(feature = "simulation")]
+    #[doc(hidden)]
+    pub fn incomplete_records(&self) -> usize {
+        self.shared.accumulator().incomplete_records()
+    }
+
     pub(crate) fn meter(&self) -> Meter<'_> {
         Meter::new(self.shared.client(), &self.clock)
     }

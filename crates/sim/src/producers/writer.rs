@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena::producer::Deliveries;
-use milena::simulation::incomplete_records;
 use milena::{Delivery, ErrorCode, ErrorKind, Producer, Result};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -178,9 +177,9 @@ impl Writer {
         // The call does not say when it has queued its record. But no other task runs during a poll, so the producer's count does.
         let mut queued_at = None;
         let observed = poll_fn(|context| {
-            let before = incomplete_records(&self.producer);
+            let before = self.producer.incomplete_records();
             let polled = call.as_mut().poll(context);
-            if incomplete_records(&self.producer) > before {
+            if self.producer.incomplete_records() > before {
                 queued_at = Some(recorder.sim.now());
                 recorder.note_end("`send_and_wait`", from, recorder.plan.config.max_block);
                 self.session.note_queued(draft.id);
